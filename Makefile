@@ -262,7 +262,7 @@ bench-java: mqbench ## rmqbroker and Apache's broker in turns under our client; 
 	$(MQBENCH) $(SAVED) -apache "$(APACHE)" -javawarm 45s $(BENCHFLAGS)
 
 .PHONY: bench-network
-bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away, and at its proxy; needs Linux, a JDK, Maven and 25 GB of disk; about 18 minutes, or 6 with BENCHFLAGS='-only proxy' (APACHE)
+bench-network: mqbench ## our client, the official Go client and Java's at Apache's broker, 2 and 20 ms away, and at its proxy; needs Linux, a JDK, Maven and 25 GB of disk; about 23 minutes, 6 with BENCHFLAGS='-only proxy', or 5 with '-only breadth' (APACHE)
 	$(MQBENCH) $(SAVED) -network -apache "$(APACHE)" -javawarm 60s -warmup 500ms -preload 400000 -warmmem 512 $(BENCHFLAGS)
 
 .PHONY: bench-events

@@ -32,13 +32,16 @@ func (w workload) perMatch() int {
 // saves gigabytes and changes nothing, because a broker skips them in its index without reading them.
 func loadStore(ctx context.Context, j job) (p point, err error) {
 	const batch = 32
-	w, b := j.Work, body(j.Work.Body)
+	w, b := j.Work, j.Work.body()
 	d := &ours{w: w}
 	if err := d.startSender(j.NameServer, j.Group, 0); err != nil {
 		return p, err
 	}
 	if w.Keys > 0 {
 		return point{Total: int64(w.Count)}, errors.Join(storeKeyed(ctx, d), d.stop())
+	}
+	if w.Singly {
+		return point{Total: int64(w.Count)}, errors.Join(storeSingly(ctx, d, b), d.stop())
 	}
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -63,6 +66,22 @@ func loadStore(ctx context.Context, j job) (p point, err error) {
 	}
 	wg.Wait()
 	return point{Total: int64(w.Count * w.perMatch())}, errors.Join(append(errs, d.stop())...)
+}
+
+// storeSingly sends numbered copies of a body to the topics in turn.
+func storeSingly(ctx context.Context, d *ours, body []byte) error {
+	topics := d.w.topics()
+	var wg sync.WaitGroup
+	errs := make([]error, d.w.Workers)
+	for i := range errs {
+		wg.Go(func() {
+			for serial := i; serial < d.w.Count && errs[i] == nil; serial += d.w.Workers {
+				_, errs[i] = d.p.Send(ctx, &rocketmq.Message{Topic: topics[serial%len(topics)], Body: numbered(body, int64(serial))})
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // A tally counts numbered messages. Duplicates must not pass for speed.

@@ -29,6 +29,7 @@ type broker struct {
 	addr      string
 	topic     string        // empty means the default
 	topicType string        // empty means none, or NORMAL behind a proxy
+	topics    int           // see [topicNames]
 	queues    int           // queues of the topic
 	names     *proc.Process // process of the name server, if separate
 	proxy     *proxy        // in front of it; nil: none
@@ -149,11 +150,30 @@ func stopServer(p *proc.Process) {
 	}
 }
 
-// createTopic creates the topic and waits until the name server knows it, so that
-// no client starts with default queues.
+// withTopicsOf returns the same broker with the topics of a workload.
+func (b *broker) withTopicsOf(w workload) *broker {
+	with := *b
+	with.topic, with.topics, with.queues = w.Topic, w.Topics, w.Queues
+	return &with
+}
+
+func (b *broker) topicNames() []string { return topicNames(cmp.Or(b.topic, topic), b.topics) }
+
+// createTopic creates the topic, or each of several.
 func (b *broker) createTopic() error {
+	for _, name := range b.topicNames() {
+		if err := b.create(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// create creates a topic and waits until the name server knows it, so that
+// no client starts with default queues.
+func (b *broker) create(topic string) error {
 	const updateAndCreateTopic, getRouteInfoByTopic = 17, 105
-	topic, n := cmp.Or(b.topic, topic), strconv.Itoa(b.queues)
+	n := strconv.Itoa(b.queues)
 	fields := map[string]string{
 		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": n, "writeQueueNums": n, "perm": "6",
 		"topicFilterType": "SINGLE_TAG", "topicSysFlag": "0", "order": "false",
@@ -175,7 +195,7 @@ func (b *broker) createTopic() error {
 	return fmt.Errorf("create topic %s: %w", topic, err)
 }
 
-// stored returns the number of messages that have been stored in the topic.
+// stored returns the number of messages that have been stored in the topics.
 func (b *broker) stored() (total int64, err error) {
 	if b.nats {
 		return natsStored(b.addr)
@@ -187,20 +207,22 @@ func (b *broker) stored() (total int64, err error) {
 	return total, err
 }
 
-// ends returns the offset of the next message in each queue of the topic.
+// ends returns the offset of the next message in each queue, topic by topic.
 func (b *broker) ends() ([]int64, error) {
 	conn, err := net.DialTimeout("tcp", b.addr, 5*time.Second)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	ends := make([]int64, b.queues)
-	for q := range ends {
-		fields, _, err := exchange(conn, reqMaxOffset, map[string]string{"topic": cmp.Or(b.topic, topic), "queueId": strconv.Itoa(q)}, nil)
+	names := b.topicNames()
+	ends := make([]int64, len(names)*b.queues)
+	for i := range ends {
+		name, q := names[i/b.queues], i%b.queues
+		fields, _, err := exchange(conn, reqMaxOffset, map[string]string{"topic": name, "queueId": strconv.Itoa(q)}, nil)
 		if err != nil {
 			return nil, err
 		}
-		if ends[q], err = strconv.ParseInt(fields["offset"], 10, 64); err != nil {
+		if ends[i], err = strconv.ParseInt(fields["offset"], 10, 64); err != nil {
 			return nil, fmt.Errorf("maximum offset of queue %d: %w", q, err)
 		}
 	}

@@ -20,7 +20,7 @@ func docsMain(args []string) error {
 		return err
 	}
 	page, results := string(b), map[string]result{}
-	for _, name := range []string{"switch", "network", "ordered", "proxy", "lite", "peer", "java", "nats"} {
+	for _, name := range []string{"switch", "network", "ordered", "breadth", "proxy", "lite", "peer", "java", "nats"} {
 		r, err := readResult(args[0], name)
 		if errors.Is(err, fs.ErrNotExist) && !strings.Contains(page, beginMark(name)) {
 			continue

@@ -33,7 +33,7 @@ type driver interface {
 	// transact sends one message in a transaction that commits at once.
 	transact(ctx context.Context, body []byte) error
 	// startConsumer consumes the topic from its first message with the group, with one
-	// handler per worker. It passes each message to got.
+	// handler per worker, or the client's default for 0. It passes each message to got.
 	startConsumer(nameServer, group string, workers int, got func(body []byte)) error
 	// stop stops the client.
 	stop() error
@@ -91,6 +91,8 @@ func loadMain(args []string) (err error) {
 		p, err = loadStore(ctx, j)
 	case "backlog", "simple":
 		p, err = loadBacklog(fresh(), j)
+	case "member":
+		p, err = loadMember(fresh(), j)
 	case "sustain":
 		p, err = loadSustain(ctx, fresh(), fresh(), j)
 	case "lite":
@@ -106,6 +108,9 @@ func loadMain(args []string) (err error) {
 		return err
 	}
 	p.Client = j.Client
+	if j.Work.Content != "" {
+		p.CPUPerMiB = p.CPU / 1000 * (1 << 20) / float64(j.Work.Body)
+	}
 	return json.NewEncoder(os.Stdout).Encode(p)
 }
 
@@ -121,7 +126,7 @@ func body(size int) []byte {
 // loadSend sends from all workers until the window is over, or Count messages if
 // that is set.
 func loadSend(ctx context.Context, fresh func() driver, j job) (p point, err error) {
-	b := body(j.Work.Body)
+	b := j.Work.body()
 	at := &broker{addr: j.Broker, topic: j.Work.Topic, queues: cmp.Or(j.Work.Queues, queues)}
 	var before int64
 	if j.Work.Op == "txn" { // the topic may have been used before

@@ -11,6 +11,7 @@
 // tune a client, keep a warm broker running with -serve FILE, and measure with -attach FILE -clients ours.
 // The rows of ordered consumers are saved separately, so that -only ordered can replace them. So are those
 // at Apache's proxy, which has servers of its own: -only proxy measures them alone, also with -serve and -attach.
+// The same goes for -only breadth: starts, many topics, Pop and large bodies, compared with the official Go client.
 //
 // With -lite (make bench-lite) it compares our consumer of lite topics, over remoting and over gRPC, with
 // Java's at Apache's broker and proxy. This result is saved.
@@ -19,7 +20,7 @@
 // their loads: DIR/official has that client, and DIR/ours has contrib/clientgo in its place. This result is saved.
 //
 // -only selects workloads, and -cpuprofiles saves a profile of each load process. Such runs do not replace the
-// saved results, apart from the two cases above. compare.sh OLD NEW builds client and broker of two commits and
+// saved results, apart from the cases above. compare.sh OLD NEW builds client and broker of two commits and
 // runs them in turns. It fails if a workload is slower in every round, and by more than 5 % in the median.
 //
 // Memory is used and freed before each measurement, because its first use is slow on a virtual machine. The CPU

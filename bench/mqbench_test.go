@@ -142,7 +142,9 @@ func TestDocsAreCurrent(t *testing.T) {
 }
 
 func TestTable(t *testing.T) {
-	r := report{Workload: "w", goals: []goal{{byRate, 5, false}, {byRate, 5.5, false}, {byBrokerCPU, 0.1, false}, {byP99, 1, true}, {byRate, 0, false}}}
+	r := report{Workload: "w", goals: []goal{
+		{metric: byRate, bound: 5}, {metric: byRate, bound: 5.5}, {metric: byBrokerCPU, bound: 0.1}, {metric: byP99, bound: 1, absolute: true}, {metric: byRate},
+	}}
 	for _, rates := range [][3]float64{{100, 200, 1000}, {150, 100, 900}, {100, 250, 500}} {
 		r.Rounds = append(r.Rounds, round{Points: []point{
 			{Client: "official", Rate: rates[0], CPU: 7, BrokerCPU: 40, P99: 9},

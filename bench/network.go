@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +65,8 @@ func (n networkSettings) check() ([]string, error) {
 
 // behind returns the workload as it runs behind a round trip, named like 2ms/sync-128.
 func (w workload) behind(s settings, roundTrip time.Duration) workload {
-	w.Topic, w.Body, w.Queues, w.Defaults, w.roundTrip = w.Name, 1024, 4, true, roundTrip
+	w.Topic, w.Defaults, w.roundTrip = w.Name, true, roundTrip
+	w.Body, w.Queues = cmp.Or(w.Body, 1024), cmp.Or(w.Queues, 4)
 	w.Name = fmt.Sprint(roundTrip, "/", w.Name)
 	switch w.Op {
 	case "backlog", "simple":
@@ -93,7 +95,8 @@ func networkWorkloads(s settings) (ws []workload) {
 	return slices.DeleteFunc(ws, func(w workload) bool { return !selected(w.Name, s.only) })
 }
 
-// behindNetwork compares clients with their default options behind a relay: at Apache's broker, and then at its proxy.
+// behindNetwork compares clients with their default options behind a relay: at Apache's broker, at another
+// one for breadthRows, and at Apache's proxy.
 func behindNetwork(ctx context.Context, s settings) (err error) {
 	if s.java.interop == "" || len(s.java.versions) != 1 {
 		return errors.New("-interop DIR and one version in -apache are required; use make bench-network")
@@ -101,17 +104,22 @@ func behindNetwork(ctx context.Context, s settings) (err error) {
 	if s.network.clients, err = s.network.check(); err != nil {
 		return err
 	}
-	ws, proxied := networkWorkloads(s), proxyWorkloads(s)
-	if len(ws) == 0 && len(proxied) == 0 {
-		return fmt.Errorf("no workload matches -only %q", s.only)
-	}
-	if len(ws) > 0 {
-		if err := atBroker(ctx, s, ws); err != nil || s.network.serve != "" || s.network.attach != "" { // those are about one server
+	parts := []struct {
+		ws      []workload
+		measure func(context.Context, settings, []workload) error
+	}{{networkWorkloads(s), atBroker}, {breadthWorkloads(s), inBreadth}, {proxyWorkloads(s), atProxy}}
+	matched := false
+	for _, part := range parts {
+		if len(part.ws) == 0 {
+			continue
+		}
+		matched = true
+		if err := part.measure(ctx, s, part.ws); err != nil || s.network.serve != "" || s.network.attach != "" { // those are about one server
 			return err
 		}
 	}
-	if len(proxied) > 0 {
-		return atProxy(ctx, s, proxied)
+	if !matched {
+		return fmt.Errorf("no workload matches -only %q", s.only)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ type official struct {
 	w    workload
 	p    rocketmq.Producer
 	tp   rocketmq.TransactionProducer
+	c    rocketmq.PushConsumer
 	room chan struct{} // limits pending sends, which the client does not
 }
 
@@ -94,33 +95,41 @@ func (committer) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTra
 	return primitive.CommitMessageState
 }
 
-func (d *official) startConsumer(nameServer, group string, workers int, got func([]byte)) error {
-	c, err := rocketmq.NewPushConsumer(
+func (d *official) startConsumer(nameServer, group string, workers int, got func([]byte)) (err error) {
+	opts := []consumer.Option{
 		consumer.WithNameServer([]string{nameServer}),
 		consumer.WithGroupName(group),
-		consumer.WithConsumeGoroutineNums(workers),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
-	if err != nil {
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+	}
+	if workers > 0 {
+		opts = append(opts, consumer.WithConsumeGoroutineNums(workers))
+	}
+	if d.c, err = rocketmq.NewPushConsumer(opts...); err != nil {
 		return err
 	}
 	var wanted consumer.MessageSelector
 	if d.w.Tag != "" {
 		wanted = consumer.MessageSelector{Type: consumer.TAG, Expression: d.w.Tag}
 	}
-	err = c.Subscribe(d.w.topic(), wanted, func(_ context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+	handler := func(_ context.Context, ms ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range ms {
 			got(m.Body)
 		}
 		return consumer.ConsumeSuccess, nil
-	})
-	if err != nil {
-		return err
 	}
-	return c.Start()
+	for _, topic := range d.w.topics() {
+		if err := d.c.Subscribe(topic, wanted, handler); err != nil {
+			return err
+		}
+	}
+	return d.c.Start()
 }
 
-// stop does not stop a consumer, because its shutdown takes long.
+// stop only stops a consumer if that is measured, because its shutdown takes long.
 func (d *official) stop() error {
+	if d.w.Closes {
+		return d.c.Shutdown()
+	}
 	if d.tp != nil {
 		return d.tp.Shutdown()
 	}

@@ -123,14 +123,28 @@ func (d *ours) startConsumer(nameServer, group string, workers int, got func([]b
 	}
 	handler := handlerOf(got)
 	var c interface{ Run(context.Context) error }
-	concurrency, earliest := consumer.Concurrency(workers), consumer.StartFrom(rocketmq.Earliest())
+	var tuning []consumer.SubscribeOption
+	if workers > 0 {
+		tuning = append(tuning, consumer.Concurrency(workers))
+	}
+	earliest := consumer.StartFrom(rocketmq.Earliest())
 	switch {
 	case d.w.Keys > 0:
-		c, err = consumer.NewOrdered(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency, byKey), earliest)
+		c, err = consumer.NewOrdered(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, append(tuning, byKey)...), earliest)
 	case d.w.Via != "": // the group has offsets
-		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency))
+		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, tuning...))
+	case d.w.Pop:
+		opts := []consumer.PopOption{earliest}
+		for _, topic := range d.w.topics() {
+			opts = append(opts, consumer.Subscribe(topic, wanted, handler, tuning...))
+		}
+		c, err = consumer.NewPop(d.cl, group, opts...)
 	default:
-		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, concurrency), earliest)
+		opts := []consumer.PushOption{earliest}
+		for _, topic := range d.w.topics() {
+			opts = append(opts, consumer.Subscribe(topic, wanted, handler, tuning...))
+		}
+		c, err = consumer.NewPush(d.cl, group, opts...)
 	}
 	if err != nil {
 		return err

@@ -131,8 +131,7 @@ func (r *remote) checkSize() error {
 
 // prepare sets up broker and relay for a workload. It returns the broker with the workload's topic.
 func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, error) {
-	b := *r.broker
-	b.topic, b.queues = w.Topic, w.Queues
+	b := r.broker.withTopicsOf(w)
 	if err := errors.Join(r.bypass(w.direct), b.createTopic(), b.setCold(w.cold), r.link.set(0)); err != nil {
 		return nil, err
 	}
@@ -140,11 +139,13 @@ func (r *remote) prepare(ctx context.Context, s settings, w workload) (*broker, 
 		if err := b.fillBacklog(ctx, s, w); err != nil {
 			return nil, fmt.Errorf("storing the backlog: %w", err)
 		}
+	}
+	if w.readsBacklog() && w.Op != "member" { // a member's pages may be short because of large bodies or short queues
 		if err := b.checkCold(w.cold); err != nil {
 			return nil, err
 		}
 	}
-	return &b, r.link.set(w.roundTrip)
+	return b, r.link.set(w.roundTrip)
 }
 
 // load runs a workload once. The broker outlives all rounds, so each gets a new group.
@@ -179,7 +180,8 @@ func (b *broker) fillBacklog(ctx context.Context, s settings, w workload) error 
 		return fmt.Errorf("topic %s has %d of %d messages; restart -serve", w.Topic, have, want)
 	}
 	begin := time.Now()
-	fill := workload{Name: "fill", Op: "store", Workers: 8, Body: w.Body, Count: w.Count, Topic: w.Topic, Tag: w.Tag, Keys: w.Keys}
+	fill := workload{Name: "fill", Op: "store", Workers: 8, Body: w.Body, Count: w.Count, Topic: w.Topic, Tag: w.Tag, Keys: w.Keys,
+		Content: w.Content, Topics: w.Topics, Singly: w.Op == "member"}
 	if _, err := runPoint(ctx, s, fill, "ours", b, 0); err != nil {
 		return err
 	}

@@ -37,6 +37,15 @@ func (p point) String() string {
 	if p.P99 > 0 {
 		s += fmt.Sprintf(" %6.2f ms p50 %6.2f ms p99", p.P50, p.P99)
 	}
+	if p.CPUPerMiB > 0 {
+		s += fmt.Sprintf(" %5.2f ms CPU/MiB", p.CPUPerMiB)
+	}
+	if p.ToFirst > 0 {
+		s += fmt.Sprintf(" %5.0f ms to the first", p.ToFirst)
+	}
+	if p.ToClose > 0 {
+		s += fmt.Sprintf(" %5.0f ms to close", p.ToClose)
+	}
 	if p.Resident > 0 {
 		s += fmt.Sprintf(" %6.1f MiB resident", p.Resident)
 	}

@@ -25,6 +25,9 @@ var (
 	byBusy      = metric{"% of a core", func(p point) float64 { return p.Busy }, false}
 	byMemory    = metric{"MiB", func(p point) float64 { return p.Resident }, false}
 	byStart     = metric{"s", func(p point) float64 { return p.Start }, false}
+	byFirst     = metric{"ms to the first message", func(p point) float64 { return p.ToFirst }, false}
+	byClose     = metric{"ms to close", func(p point) float64 { return p.ToClose }, false}
+	byCPUPerMiB = metric{"ms client CPU/MiB", func(p point) float64 { return p.CPUPerMiB }, false}
 )
 
 // ours returns the value of the last candidate.
@@ -88,28 +91,41 @@ type goal struct {
 	metric
 	bound    float64 // worst allowed median of the ratios; 0 if there is no target
 	absolute bool    // bound applies to our value instead
+	either   bool    // a workload has to meet only one of its goals with this field
 }
 
 func faster(times float64) []goal { return []goal{{metric: byRate, bound: times}} }
+
+func (g goal) met(r report) bool {
+	got := r.median(g.ratio)
+	if g.absolute {
+		got = r.median(g.ours)
+	}
+	if g.more {
+		return got >= g.bound
+	}
+	return got <= g.bound
+}
 
 func (g goal) judge(r report) (target, outcome string) {
 	if g.bound == 0 {
 		return "-", "-"
 	}
-	got, unit := r.median(g.ratio), "x"
-	if g.absolute {
-		got, unit = r.median(g.ours), " "+g.unit
-	}
-	sign, ok := "<=", got <= g.bound
+	sign, unit := "<=", "x"
 	if g.more {
-		sign, ok = ">=", got >= g.bound
+		sign = ">="
+	}
+	if g.absolute {
+		unit = " " + g.unit
 	}
 	target = fmt.Sprintf("%s %g%s", sign, g.bound, unit)
 	switch {
 	case r.median(g.ours) == 0: // the system has no /proc
 		return target, "not measured"
-	case ok:
+	case g.met(r):
 		return target, "met"
+	case g.either && slices.ContainsFunc(r.goals, func(other goal) bool { return other.either && other.met(r) }):
+		return target, "its alternative is met"
 	}
 	return target, "**NOT met**"
 }

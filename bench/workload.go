@@ -23,9 +23,10 @@ const (
 //	consume  run a push consumer with one handler per worker
 //	idle     the same with a topic that stays empty
 //	latency  send Rate messages per second, and measure until the handler is called
-//	store    write the Count messages that backlog reads
+//	store    write the Count messages that backlog or member reads
 //	backlog  like consume, but only until the window is over
 //	simple   like backlog, but each worker receives messages and acknowledges them
+//	member   start a consumer, read all Count messages, and stop it
 //	sustain  send Rate messages per second and consume them; compare the end with the beginning
 //	lite     consume Count messages in Keys lite topics, stored or sent at Rate by another process
 type workload struct {
@@ -40,6 +41,12 @@ type workload struct {
 	Rate       int  // paced, latency: messages per second
 	Queues     int  // queues of the topic; 0 means the default
 	OwnClients bool // send: each worker has its own client and connection
+
+	Content content // send, store: what the bodies consist of
+	Topics  int     // member, store: the messages are spread over this many topics, named after Topic; 0 means one
+	Singly  bool    // store: each message has a send of its own, so large bodies are compressed and queues fill evenly
+	Pop     bool    // member: our client uses Pop
+	Closes  bool    // member: the close is measured
 
 	Topic    string // empty means the default
 	Tag      string // store, backlog: the consumer subscribes to this tag, which every tenth message has
@@ -59,10 +66,26 @@ type workload struct {
 
 func (w workload) topic() string { return cmp.Or(w.Topic, topic) }
 
+func (w workload) topics() []string { return topicNames(w.topic(), w.Topics) }
+
+// topicNames returns the names of n topics. A single one has the name itself.
+func topicNames(name string, n int) []string {
+	if n <= 1 {
+		return []string{name}
+	}
+	names := make([]string, n)
+	for i := range names {
+		names[i] = fmt.Sprint(name, "-", i)
+	}
+	return names
+}
+
 // sends reports whether the Total of a measurement counts new messages.
 func (w workload) sends() bool { return w.Op != "consume" && !w.readsBacklog() }
 
-func (w workload) readsBacklog() bool { return w.Op == "backlog" || w.Op == "simple" }
+func (w workload) readsBacklog() bool {
+	return w.Op == "backlog" || w.Op == "simple" || w.Op == "member"
+}
 
 var workloads = []workload{
 	{Name: "sync-1-1k", Op: "send", Workers: 1, Body: 1024, Text: "synchronous send, 1 goroutine, 1 KiB"},
@@ -146,6 +169,10 @@ type point struct {
 	RoundTrip float64 `json:",omitempty"` // median milliseconds through the relay during the load
 	RelayCPU  float64 `json:",omitempty"` // microseconds per message, also outside the window
 	First     *point  `json:",omitempty"` // sustain: the first part; the other fields describe the last
+
+	ToFirst   float64 `json:",omitempty"` // member: milliseconds from creating the client to the first message
+	ToClose   float64 `json:",omitempty"` // member: milliseconds to close consumer and client
+	CPUPerMiB float64 `json:",omitempty"` // with a Content: milliseconds per MiB of bodies, load process
 
 	Goroutines float64 `json:",omitempty"` // lite: at the last message
 	Heap       float64 `json:",omitempty"` // lite: live MiB at the last message
