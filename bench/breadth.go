@@ -10,7 +10,11 @@ import (
 	"time"
 )
 
-const smallBody = 236
+const (
+	smallBody = 236
+	// roundsWithManyTopics limits the rounds of such a row, because the official client takes its queues one after the other.
+	roundsWithManyTopics = 3
+)
 
 // breadthRows compare our client with the official Go client at the longer round trip. They have a broker and
 // a result of their own. Topics, Queues, Count, Body and Content can have any value in a further row, whose
@@ -40,6 +44,9 @@ var breadthRows = []workload{
 func breadthWorkloads(s settings) (ws []workload) {
 	for _, w := range breadthRows {
 		w.rival = "official"
+		if w.Topics > 1 {
+			w.maxRounds = roundsWithManyTopics
+		}
 		w.Closes = slices.ContainsFunc(w.goals, func(g goal) bool { return g.unit == byClose.unit })
 		if w = w.behind(s, roundTrips[len(roundTrips)-1]); selected(w.Name, s.only) {
 			ws = append(ws, w)
@@ -80,8 +87,8 @@ func finishBreadth(s settings, res result) error {
 	if len(res.Reports) == len(breadthRows) {
 		s.only = "" // this result is complete
 	}
-	res.Method = fmt.Sprintf("%d rounds, in which a consumer reads its whole backlog, and senders run for %v after a warm-up of %v%s",
-		s.rounds, s.window, s.warmup, measuredRoundTrips(res.Reports))
+	res.Method = fmt.Sprintf("%d rounds (at most %d with many topics), in which a consumer reads its whole backlog, and senders run for %v after a warm-up of %v%s",
+		s.rounds, roundsWithManyTopics, s.window, s.warmup, measuredRoundTrips(res.Reports))
 	return res.finish(s)
 }
 

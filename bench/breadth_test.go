@@ -138,3 +138,13 @@ func TestBreadthResult(t *testing.T) {
 		}
 	}
 }
+
+func TestBreadthRounds(t *testing.T) {
+	for only, want := range map[string]int{"breadth-100-topics": roundsWithManyTopics, "breadth-pop": 5} {
+		s := settings{only: only, rounds: 5}
+		r, err := alternate(s, breadthWorkloads(s)[0], []string{"ours"}, func(int, int) (point, error) { return point{}, nil })
+		if err != nil || len(r.Rounds) != want {
+			t.Errorf("%s has %d rounds, %v; want %d", only, len(r.Rounds), err, want)
+		}
+	}
+}

@@ -18,6 +18,9 @@ import (
 func alternate(s settings, w workload, names []string, measure func(i, n int) (point, error)) (report, error) {
 	fmt.Printf("\n%s: %s\n", w.Name, w.Text)
 	r := report{Workload: w.Name, goals: w.goals}
+	if w.maxRounds > 0 {
+		s.rounds = min(s.rounds, w.maxRounds)
+	}
 	for len(r.Rounds) < s.rounds {
 		rd := round{Points: make([]point, len(names))}
 		order := slices.All(names)

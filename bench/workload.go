@@ -61,6 +61,7 @@ type workload struct {
 	roundTrip time.Duration // of the relay
 	direct    bool          // clients bypass the relay
 	cold      bool          // the broker treats stored messages as if they had left memory
+	maxRounds int           // 0 means no limit
 	goals     []goal
 }
 
