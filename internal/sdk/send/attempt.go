@@ -21,13 +21,25 @@ import (
 
 // encoder has what all requests of a pipeline have in common.
 type encoder struct {
-	rt         *client.Runtime
-	log        *slog.Logger
-	group      []byte
-	head       wire.Head
-	autoQueues int32
-	compressor compress.Compressor
-	bodies     sync.Pool // *[]byte, for batches
+	rt          *client.Runtime
+	log         *slog.Logger
+	group       []byte
+	head        wire.Head
+	autoQueues  int32
+	compressor  compress.Compressor
+	bodies      sync.Pool // *[]byte, for batches of up to maxUsualBatch bytes
+	largeBodies sync.Pool // for larger batches, so that small ones do not keep their buffers alive
+}
+
+// maxUsualBatch is the size of the largest automatic batch.
+const maxUsualBatch = maxKeyBatch
+
+// bodyPool returns the pool for buffers of a size.
+func (e *encoder) bodyPool(size int) *sync.Pool {
+	if size > maxUsualBatch {
+		return &e.largeBodies
+	}
+	return &e.bodies
 }
 
 // attempt is one request and its answer in the remoting protocol. It knows nothing of orders, buffers
@@ -133,28 +145,25 @@ func (a *attempt) properties(r *record) []byte {
 	return a.scratch
 }
 
-// maxKeptBatch is the size of the largest buffer for batches that goes back to the pool.
-const maxKeptBatch = maxKeyBatch
-
 // beginBatch makes room for some records in a.body.
 func (a *attempt) beginBatch(rs []*record) {
 	size := 0
 	for _, r := range rs {
 		size += r.size
 	}
-	if a.batch, _ = a.enc.bodies.Get().(*[]byte); a.batch == nil {
+	if a.batch, _ = a.enc.bodyPool(size).Get().(*[]byte); a.batch == nil {
 		a.batch = new([]byte)
 	}
 	if cap(*a.batch) < size {
-		*a.batch = make([]byte, 0, max(size, min(2*size, maxKeptBatch))) // slices.Grow could exceed what the pool keeps
+		*a.batch = make([]byte, 0, max(size, min(2*size, maxUsualBatch))) // slices.Grow could exceed the size for its pool
 	}
 	a.body = *a.batch
 }
 
 // release drops the answer and all references to the messages.
 func (a *attempt) release() {
-	if a.batch != nil && cap(*a.batch) <= maxKeptBatch {
-		a.enc.bodies.Put(a.batch)
+	if a.batch != nil {
+		a.enc.bodyPool(cap(*a.batch)).Put(a.batch)
 	}
 	a.to, a.body, a.batch, a.head.Properties = nil, nil, nil, nil
 	a.supervision = supervision{}

@@ -250,3 +250,22 @@ func TestRetryDelays(t *testing.T) {
 	}
 	require.Less(t, retryDelays(&rocketmq.BrokerError{Code: 2}).Delay(0), retryDelays(&remoting.ConnError{Err: io.EOF}).Delay(0))
 }
+
+// The buffer of a large batch serves a later large batch, and never a small one.
+func TestLargeBatchesReuseTheirBuffers(t *testing.T) {
+	a := newAttempt(new(encoder), nil)
+	seen := map[*[]byte]bool{}
+	for range 100 { // a sync.Pool may drop any buffer
+		a.beginBatch([]*record{{size: 2 * maxUsualBatch}})
+		large := a.batch
+		a.release()
+		a.beginBatch([]*record{{size: 100}})
+		require.LessOrEqual(t, cap(a.body), maxUsualBatch)
+		a.release()
+		if seen[large] {
+			return
+		}
+		seen[large] = true
+	}
+	t.Fatal("each batch got a new buffer")
+}
