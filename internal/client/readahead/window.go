@@ -11,7 +11,6 @@
 package readahead
 
 import (
-	"bytes"
 	"slices"
 	"sync"
 	"time"
@@ -258,7 +257,7 @@ func (w *Window) charge(messages, bytes int64) int64 {
 	return bytes + messages*w.cfg.PerMessage
 }
 
-// hold keeps a copy of the answer of p, or drops p and the pulls after it if it is larger than the room.
+// hold keeps the answer of p, or drops p and the pulls after it if it is larger than the room.
 func (w *Window) hold(p *pull, page Page, room Room) {
 	w.end = max(w.end, page.Header.MaxOffset)
 	w.size.measure(p.ask, &page, room)
@@ -270,7 +269,6 @@ func (w *Window) hold(p *pull, page Page, room Room) {
 		w.size.halve()
 		return
 	}
-	page.Body = bytes.Clone(page.Body)
 	p.Page, p.answered = page, true
 	w.heldMessages, w.heldBytes = w.heldMessages+page.Messages, w.heldBytes+size
 	w.endWait(p)
@@ -364,7 +362,7 @@ func (p *pull) Done(f *wire.Frame, err error) {
 	}
 	ok := decoded && IsPage(f, p.from, &page.Header)
 	if ok {
-		page.Body, page.Messages = f.Body, int64(w.cfg.Count(f.Body))
+		page.Body, page.Messages = f.KeepBody(), int64(w.cfg.Count(f.Body))
 	}
 	room := w.cfg.Reader.Room()
 	w.mu.Lock()
