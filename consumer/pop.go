@@ -18,6 +18,8 @@ import (
 //   - With [rocketmq.Latest], a new group usually gets the last old message of each queue, too; see [StartFrom].
 //   - Brokers hide the messages that a member has from the others ([WithInvisible]). The member
 //     extends that time for as long as a handler runs; [WithHandlerTimeout] sets a limit.
+//   - Each request in flight needs room for rocketmq.WithMaxFrame within rocketmq.WithCacheLimit. The defaults allow 16 requests
+//     of 32 messages, so a higher cache limit reads a backlog at a distant broker faster.
 //   - It fetches what its free calls can take, and what quick handlers get to within 50 ms. It gives
 //     back messages that have not begun when it closes or pauses, and after half of the
 //     invisible time. Before Apache RocketMQ 5.5 that raises their Attempt. That alone makes

@@ -52,6 +52,7 @@ type budgetPool struct {
 	mu             sync.Mutex // guards all below
 	used           int64
 	stalledBytes   int64                // the part of used
+	expected       int64                // not part of used; see Expect
 	body           int64                // the size of the last inflated body, up to usualBody
 	inflating      int64                // workers that have a turn to inflate
 	inflatingBytes int64                // the most that they inflate
@@ -147,6 +148,26 @@ func (b *Budget) Spare() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.spare() > 0
+}
+
+// Expect notes that a response of up to bytes may arrive which cannot be dropped. It returns false unless all such
+// responses would fit into three quarters of the limit, besides the bytes in use. Until they arrive, they keep
+// nobody from taking bytes, because nearly all are much smaller.
+func (b *Budget) Expect(bytes int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.used+b.expected+bytes > b.limit/4*3 {
+		return false
+	}
+	b.expected += bytes
+	return true
+}
+
+// EndExpecting undoes a successful [Budget.Expect].
+func (b *Budget) EndExpecting(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.expected -= bytes
 }
 
 // TakeSpare takes bytes for a page that is pulled ahead, if they are in the lower half.

@@ -104,3 +104,17 @@ func TestAbandonedClaimHoldsNothing(t *testing.T) {
 	require.NoError(t, b.Await(t.Context(), 100))
 	require.EqualValues(t, 100, b.used)
 }
+
+// Expected responses of all shares fit into three quarters of the limit with the bytes in use, but take no room.
+func TestExpect(t *testing.T) {
+	b := New(100)
+	other := b.Share()
+	require.True(t, b.TakeSpare(10))
+	require.True(t, b.Expect(30))
+	require.True(t, other.Expect(35))
+	require.False(t, other.Expect(1))
+	require.True(t, other.TakeSpare(10))
+	b.EndExpecting(30)
+	require.False(t, other.Expect(21))
+	require.True(t, other.Expect(20))
+}

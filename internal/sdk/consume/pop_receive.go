@@ -54,6 +54,7 @@ type poppedTopic struct {
 	halt      context.CancelFunc
 	seen      counts        // of the topic, when perCall was computed
 	perCall   time.Duration // what a worker needs for a message; 0: not known
+	quick     int64         // messages that were handled since perCall was last unknown or above popAhead
 }
 
 func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key rocketmq.Queue) (*poppedTopic, error) {
@@ -84,7 +85,7 @@ func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key roc
 		s.deadLetter = s.forward
 	}
 	s.calls = c.newFeed(&s.entry, s.cache, true)
-	s.requests = popRequests{s: s, gate: run.NewGate(), byBroker: make(map[string][]popRequest), pending: make(map[string]popPending)}
+	s.requests = popRequests{s: s, gate: run.NewGate(), byBroker: make(map[string]popQueue), pending: make(map[string]popPending)}
 	return s, nil
 }
 
@@ -133,24 +134,30 @@ func (s *poppedTopic) receiveMore() {
 	ctx := s.receiving
 	for {
 		running := s.receives.Load()
-		if running > 0 && !s.backlog.Load() || !s.src.HasRoom(int(running)) {
+		if running > 0 && !s.backlog.Load() {
 			return
 		}
 		limit := min(s.room(), pop.MaxMessages)
-		if limit <= 0 || running > 0 && limit < pop.MaxMessages || !s.requests.gate.Enter() {
+		if limit <= 0 || running > 0 && limit < pop.MaxMessages {
+			return
+		}
+		end, ok := s.src.Begin(int(running))
+		if !ok {
 			return
 		}
 		s.receives.Add(1)
 		s.asked.Add(int64(limit))
-		if !s.c.group.Go(func(context.Context) { s.receive(ctx, limit) }) {
-			s.requests.gate.Leave()
+		if !s.requests.start(s.requests.gate.Enter, func(context.Context) { s.receive(ctx, limit, end) }) {
+			end()
+			s.receives.Add(-1)
+			s.asked.Add(-int64(limit))
 			return
 		}
 	}
 }
 
-func (s *poppedTopic) receive(ctx context.Context, limit int) {
-	defer s.requests.gate.Leave()
+// receive makes one call of Receive. end is from [pop.Source.Begin].
+func (s *poppedTopic) receive(ctx context.Context, limit int, end func()) {
 	got, err := s.src.Receive(ctx, limit, s.invisible)
 	if len(got) > 0 && got[0].Priority() != (rocketmq.Priority{}) {
 		s.prioritized.Store(true)
@@ -165,6 +172,7 @@ func (s *poppedTopic) receive(ctx context.Context, limit int) {
 	}
 	s.asked.Add(-int64(limit))
 	s.receives.Add(-1)
+	end()
 	s.wake()
 }
 
@@ -178,16 +186,19 @@ func (s *poppedTopic) room() int {
 	return min(free, s.order.demand(s)) - asked
 }
 
-// ahead returns how many messages the workers have lately handled within popAhead.
+// ahead returns how many messages the workers have lately handled within popAhead. A few quick calls prove little,
+// so it is at most the number of messages in the current series of quick calls. That doubles with each round trip.
 func (s *poppedTopic) ahead(workers int) int {
 	now := s.topic.stats.counts(time.Time{})
 	if n := now.ok + now.failed - s.seen.ok - s.seen.failed; n > 0 && now.calls > s.seen.calls {
 		s.perCall, s.seen = max(time.Duration((now.callTime-s.seen.callTime)/n), time.Microsecond), now
+		s.quick += n
 	}
 	if s.perCall == 0 || s.perCall > popAhead {
+		s.quick = 0
 		return 0
 	}
-	return int(min(int64(workers)*int64(popAhead/s.perCall), s.topic.limits.Messages.Load()))
+	return int(min(int64(workers)*int64(popAhead/s.perCall), s.quick, s.topic.limits.Messages.Load()))
 }
 
 // forgetRate stops fetching ahead until another call has ended, because a page has waited for long.
@@ -196,7 +207,8 @@ func (s *poppedTopic) forgetRate() {
 	if s.perCall > 0 && s.perCall <= popAhead {
 		s.halt() // running calls of Receive ask for too much
 	}
-	s.perCall, s.seen = 0, s.topic.stats.counts(time.Time{})
+	s.perCall, s.quick = 0, 0
+	s.seen = s.topic.stats.counts(time.Time{})
 }
 
 // receipts returns those of the pages that are not finished.

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,13 @@ const popDeniedFor = time.Minute
 // popPendingChanges is how many retries and given back messages may wait for a broker before it is asked for no
 // more messages. Each takes a request.
 const popPendingChanges = 4 * parallelRequests
+
+// popParallelChanges is how many changes of the invisible time are in flight for a topic at a broker. A member that
+// closes during a backlog gives back some hundred messages.
+const popParallelChanges = 128
+
+// popAckBatch is how many acknowledgements are worth a request beside those in flight.
+const popAckBatch = 4 * pop.MaxMessages
 
 // popPending counts the finished messages whose last request a broker has not answered.
 type popPending struct {
@@ -51,14 +59,20 @@ type popRequest struct {
 	i     int
 }
 
+// popQueue has the requests that wait for the goroutine of a broker.
+type popQueue struct {
+	acks               []*pop.Delivery
+	extensions, others []popRequest
+}
+
 // popRequests sends them, on a goroutine for each broker while it has some. Acknowledgements that
-// come together during one round trip share the next request.
+// come together during one round trip share the next request. Without order, a full batch of them does not wait for that.
 type popRequests struct {
 	s    *poppedTopic
 	gate *run.Gate // these goroutines, and calls that receive
 
-	mu       sync.Mutex              // guards all below
-	byBroker map[string][]popRequest // has a broker while its goroutine runs
+	mu       sync.Mutex          // guards all below
+	byBroker map[string]popQueue // has a broker while its goroutine runs
 	pending  map[string]popPending
 	failure  error // of acknowledgements, since the gate was shut
 	denied   error // the last lack of permission
@@ -101,49 +115,76 @@ func (r *popRequests) updatePending(broker string, f func(p *popPending)) {
 	r.pending[broker] = p
 }
 
+// start calls f on a goroutine that is inside the gate. enter is a method of the gate. It returns false after
+// the end of the consumer.
+func (r *popRequests) start(enter func() bool, f func(ctx context.Context)) bool {
+	if !enter() {
+		return false
+	}
+	started := r.s.c.group.Go(func(ctx context.Context) {
+		defer r.gate.Leave()
+		f(ctx)
+	})
+	if !started {
+		r.gate.Leave()
+	}
+	return started
+}
+
+// enqueue passes a request to the goroutine of its broker. After the end of the consumer, the message is redelivered.
 func (r *popRequests) enqueue(x popRequest) {
 	broker := x.d.Queue.Broker
 	r.mu.Lock()
-	list, running := r.byBroker[broker]
-	r.byBroker[broker] = append(list, x)
-	r.mu.Unlock()
-	if running || !r.gate.Reenter() {
-		return // after the end of the consumer, the message is redelivered
+	q, running := r.byBroker[broker]
+	switch x.kind {
+	case popAck:
+		q.acks = append(q.acks, x.d)
+	case popExtend:
+		q.extensions = append(q.extensions, x)
+	default:
+		q.others = append(q.others, x)
 	}
-	if !r.s.c.group.Go(func(ctx context.Context) { r.send(ctx, broker) }) {
-		r.gate.Leave()
+	var batch []*pop.Delivery
+	// Giving back the rest of an ordered page must not overtake the acknowledgements of its first messages.
+	if len(q.acks) >= popAckBatch && !r.s.c.role.orderly {
+		batch, q.acks = q.acks, nil
+	}
+	r.byBroker[broker] = q
+	r.mu.Unlock()
+	if batch != nil {
+		r.start(r.gate.Reenter, func(ctx context.Context) { r.ack(ctx, broker, batch) })
+	}
+	if !running {
+		r.start(r.gate.Reenter, func(ctx context.Context) { r.send(ctx, broker) })
 	}
 }
 
+// take returns the requests that wait for a broker. If there are none, its goroutine has to end.
+func (r *popRequests) take(broker string) (q popQueue, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	q = r.byBroker[broker]
+	if len(q.acks)+len(q.extensions)+len(q.others) == 0 {
+		delete(r.byBroker, broker)
+		return q, false
+	}
+	r.byBroker[broker] = popQueue{}
+	return q, true
+}
+
 func (r *popRequests) send(ctx context.Context, broker string) {
-	defer r.gate.Leave()
 	for {
-		r.mu.Lock()
-		list := r.byBroker[broker]
-		if r.byBroker[broker] = nil; len(list) == 0 {
-			delete(r.byBroker, broker)
-			r.mu.Unlock()
+		q, ok := r.take(broker)
+		if !ok {
 			return
 		}
-		r.mu.Unlock()
-		var acks []*pop.Delivery
-		var extensions, others []popRequest
-		for _, x := range list {
-			switch x.kind {
-			case popAck:
-				acks = append(acks, x.d)
-			case popExtend:
-				extensions = append(extensions, x)
-			default:
-				others = append(others, x)
-			}
-		}
-		r.ack(ctx, broker, acks)
+		r.ack(ctx, broker, q.acks)
 		// One after the other, so that no extension replaces the time of a retry.
-		for _, some := range [][]popRequest{extensions, others} {
-			if err := forEach(ctx, some, r.change); err != nil && ctx.Err() == nil {
-				r.noteDenied(firstOf(err))
-				r.s.c.log.Warn("invisible time not changed, messages may come again earlier or later", "broker", broker, "err", firstOf(err))
+		for _, some := range [][]popRequest{q.extensions, q.others} {
+			err := cmp.Or(run.EachLimited(ctx, popParallelChanges, some, r.change)...)
+			if err != nil && ctx.Err() == nil {
+				r.noteDenied(err)
+				r.s.c.log.Warn("invisible time not changed, messages may come again earlier or later", "broker", broker, "err", err)
 			}
 		}
 	}
@@ -167,14 +208,6 @@ func (r *popRequests) recentlyDenied() error {
 		return nil
 	}
 	return r.denied
-}
-
-// firstOf returns the first of joined errors.
-func firstOf(err error) error {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		return joined.Unwrap()[0]
-	}
-	return err
 }
 
 func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Delivery) {
@@ -203,8 +236,8 @@ func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Deliver
 	slow := len(again) > 0 || time.Since(began) > r.s.invisible/renewTicks
 	r.updatePending(broker, func(p *popPending) { p.acks, p.slow = p.acks-len(all)+len(again), slow })
 	r.s.wake() // memory is free
-	if len(again) > 0 && r.gate.Reenter() && !r.s.c.group.Go(func(ctx context.Context) { r.ackLater(ctx, again) }) {
-		r.gate.Leave()
+	if len(again) > 0 {
+		r.start(r.gate.Reenter, func(ctx context.Context) { r.ackLater(ctx, again) })
 	}
 	if lost == 0 {
 		return
@@ -219,7 +252,6 @@ func (r *popRequests) ack(ctx context.Context, broker string, all []*pop.Deliver
 }
 
 func (r *popRequests) ackLater(ctx context.Context, all []*pop.Delivery) {
-	defer r.gate.Leave()
 	if clock.Sleep(ctx, clock.Real(), popRequestAgain) {
 		for _, d := range all {
 			r.enqueue(popRequest{kind: popAck, d: d})

@@ -28,6 +28,7 @@ const scarceAnswer = 256 << 10
 // A nil account has no limit.
 type account struct {
 	budget *budget.Budget
+	beyond atomic.Int32 // running POPs that do not fit into the source's own quarter; see begin
 
 	mu       sync.Mutex // guards all below
 	held     int64      // by answers
@@ -47,21 +48,31 @@ func (a *account) answerRoom(room int64) int64 {
 	return min(room, a.budget.Limit()/4)
 }
 
-// hasRoom reports whether another POP may be sent while some are under way. As a pulled queue, a source
-// that has messages leaves the upper half of the budget to others. Up to a quarter it takes its turn all
-// the same, or one slow handler would stop it. Each further POP needs room for the largest possible answer.
-func (a *account) hasRoom(running int, frame int64) bool {
-	if a == nil {
-		return true
-	}
+// begin reports whether another POP may be sent besides those that are running. If so, end must be called after its response.
+//
+// As a pulled queue, a source that has messages leaves the upper half of the budget to others. Up to a quarter it
+// takes its turn all the same, or one slow handler would stop it. Each further POP needs room for the largest
+// possible response: in that quarter, or in the rest of the budget, for which all sources of the client compete.
+func (a *account) begin(running int, frame int64) (end func(), ok bool) {
 	quarter := a.budget.Limit() / 4
-	if running > 0 {
-		return int64(running)*frame <= quarter && a.budget.Spare()
+	switch {
+	case running == 0:
+		a.mu.Lock()
+		held := a.held
+		a.mu.Unlock()
+		return func() {}, held <= quarter || a.budget.Spare()
+	case !a.budget.Spare():
+		return nil, false
+	case int64(running-int(a.beyond.Load()))*frame <= quarter:
+		return func() {}, true
+	case !a.budget.Expect(frame):
+		return nil, false
 	}
-	a.mu.Lock()
-	held := a.held
-	a.mu.Unlock()
-	return held <= quarter || a.budget.Spare()
+	a.beyond.Add(1)
+	return func() {
+		a.beyond.Add(-1)
+		a.budget.EndExpecting(frame)
+	}, true
 }
 
 // reserve waits for room. Unless it fails, the reservation has to be passed to admit.

@@ -92,22 +92,42 @@ func (s *Source) OffsetsInitialized() bool {
 	return len(s.c.targetsWhere(func(x *target) bool { return x.needsPolls })) == 0
 }
 
-// How many calls of Receive are worth running during a backlog. Apache's brokers let one at a time read a queue,
-// but behind a proxy most of the time is spent on the way.
+// How many calls of Receive are worth running during a backlog.
 const (
-	popsAtOnce  = 4
+	// leastPops applies if brokers do not count the messages that a POP could get: they leave out the blocked
+	// queues of an ordered group, and cannot know what is sent during a round trip.
+	leastPops = 4
+	// mostPops bounds the load on brokers if the memory has no limit.
+	mostPops = 32
+	// pollsAtOnce is lower because gRPC has no count, and a poll that finds nothing lasts for seconds.
 	pollsAtOnce = 8
 )
 
-// HasRoom reports whether a call of Receive may run besides those that do.
-func (s *Source) HasRoom(running int) bool {
-	if s.c.poller != nil { // over gRPC an answer is decoded as it arrives, and needs no second copy
-		s.c.mu.Lock()
-		arrived := len(s.c.arrivals) > running // these have their memory, and only a call can free it
-		s.c.mu.Unlock()
-		return arrived || running < pollsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame/2)
+// Begin reports whether a call of Receive may run besides those that do. If so, end must be called after that call.
+func (s *Source) Begin(running int) (end func(), ok bool) {
+	c := s.c
+	c.mu.Lock()
+	arrivals := len(c.arrivals)
+	var rest int64
+	for _, x := range c.topics[0].targets {
+		if x.err == nil && !c.throttled[x.broker] {
+			rest += x.rest
+		}
 	}
-	return running < popsAtOnce && s.c.memory.hasRoom(running, s.c.maxFrame)
+	c.mu.Unlock()
+	most, frame := leastPops, c.maxFrame
+	switch {
+	case arrivals > running: // These have their memory, and only a call can free it.
+		return func() {}, true
+	case c.poller != nil: // Over gRPC a response is decoded as it arrives, and needs no second copy.
+		most, frame = pollsAtOnce, frame/2
+	case !c.ordered:
+		most = max(most, int(min(rest/MaxMessages, mostPops)))
+	}
+	if running >= most {
+		return nil, false
+	}
+	return c.memory.begin(running, frame)
 }
 
 // Pause sets whether messages that arrive without a call of Receive are given back at once.
