@@ -48,6 +48,10 @@ type session struct {
 	group  client.GroupSettings
 	stale  bool // the stream has to be replaced: a topic was removed, or its connection may be draining
 	left   bool // it is not in link.sessions any more
+
+	// joining has the topics whose Join waits for the turn, so that the next settings can name them all.
+	// link.mu guards it, and it is changed without the turn.
+	joining map[string]*pb.FilterExpression
 }
 
 // stream is a Telemetry call whose settings the proxy has answered.
@@ -66,15 +70,26 @@ func (l *link) Join(ctx context.Context, of client.Session, sub wire.Subscriptio
 		l.mu.Lock()
 		s := l.sessions[of.Name]
 		if s == nil {
-			s = &session{Session: of, id: l.idOf(of), turn: run.NewTurn(), topics: make(map[string]*pb.FilterExpression)}
+			s = &session{Session: of, id: l.idOf(of), turn: run.NewTurn()}
+			s.topics = make(map[string]*pb.FilterExpression)
+			s.joining = make(map[string]*pb.FilterExpression)
 			l.sessions[of.Name] = s
 		}
 		group, ok := s.group, s.has(sub.Topic, filter)
+		if !ok {
+			s.joining[sub.Topic] = filter
+		}
 		l.mu.Unlock()
 		if ok {
 			return group, nil
 		}
-		if group, err := l.change(ctx, s, sub.Topic, filter); err != errLeft {
+		group, err := l.change(ctx, s, sub.Topic, filter)
+		l.mu.Lock()
+		if s.joining[sub.Topic] == filter {
+			delete(s.joining, sub.Topic)
+		}
+		l.mu.Unlock()
+		if err != errLeft {
 			return group, err
 		}
 	}
@@ -171,12 +186,14 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 		return group, nil
 	}
 
-	topics := maps.Clone(s.topics)
+	needed := maps.Clone(s.topics)
 	if filter != nil {
-		topics[topic] = filter
+		needed[topic] = filter
 	}
+	topics := l.withJoining(s, needed)
 	st, group, err := l.announce(ctx, s, topics)
-	for n := 1; n < maxRefusals && errors.Is(err, remoting.ErrGoAway) && !l.retired.Load(); n++ { // Do cannot repeat a stream
+	if _, isRefusal := errors.AsType[*refused](err); isRefusal && len(topics) > len(needed) {
+		topics = needed // The refusal may be for another topic. The others now join one by one.
 		st, group, err = l.announce(ctx, s, topics)
 	}
 	if err != nil {
@@ -200,6 +217,16 @@ func (l *link) change(ctx context.Context, s *session, topic string, filter *pb.
 		l.cfg.Tasks.Go(l.checkAffinity)
 	}
 	return group, nil
+}
+
+// withJoining returns topics together with those that wait to be added. Each of these is offered only once.
+func (l *link) withJoining(s *session, topics map[string]*pb.FilterExpression) map[string]*pb.FilterExpression {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := maps.Clone(s.joining)
+	clear(s.joining)
+	maps.Copy(all, topics)
+	return all
 }
 
 // explainMissing corrects the refusal of settings whose group the proxy has not found.
@@ -238,7 +265,16 @@ func (l *link) terminate(ctx context.Context, s *session, st *stream) error {
 }
 
 // announce opens a stream, sends settings and waits for the answer.
-func (l *link) announce(ctx context.Context, s *session, topics map[string]*pb.FilterExpression) (_ *stream, group client.GroupSettings, err error) {
+func (l *link) announce(ctx context.Context, s *session, topics map[string]*pb.FilterExpression) (*stream, client.GroupSettings, error) {
+	for n := 1; ; n++ { // Do cannot repeat a stream
+		st, group, err := l.announceOnce(ctx, s, topics)
+		if n >= maxRefusals || !errors.Is(err, remoting.ErrGoAway) || l.retired.Load() {
+			return st, group, err
+		}
+	}
+}
+
+func (l *link) announceOnce(ctx context.Context, s *session, topics map[string]*pb.FilterExpression) (_ *stream, group client.GroupSettings, err error) {
 	life, cancel := context.WithCancel(l.life)
 	st := &stream{BidiStreamForClient: l.methods.telemetry.CallBidiStream(life), cancel: cancel}
 	began := time.Now()
