@@ -70,7 +70,11 @@ func (p *fakePop) pop(r *remoting.Request) {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
 	if h.MaxMsgs == 0 { // a member starts
-		r.Reply(wire.RespPollingTimeout, "NO_MESSAGE_IN_QUEUE", &wire.PopResponse{PopTime: time.Now().UnixMilli(), ReviveQueue: 1}, nil)
+		res := wire.PopResponse{PopTime: time.Now().UnixMilli(), ReviveQueue: 1}
+		if p.hasLocked(string(h.Topic)) {
+			res.Rest = 1
+		}
+		r.Reply(wire.RespPollingTimeout, "NO_MESSAGE_IN_QUEUE", &res, nil)
 		return
 	}
 	topic := string(h.Topic)

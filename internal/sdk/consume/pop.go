@@ -39,10 +39,11 @@ func (c *HandlerConsumer) PopSettings() (ordered bool, attempts int) {
 	return c.role.orderly, attempts
 }
 
-// popped is the [ownership] of topics that all members receive from.
+// popped is the [ownership] of topics that all members receive from. Its methods may run for several topics at the same time.
 type popped struct {
 	c        *HandlerConsumer
 	protocol pop.Protocol
+	brokers  pop.Brokers
 }
 
 func (o *popped) assign(ctx context.Context, t *topic) (*assignment, error) {
@@ -80,7 +81,7 @@ func (o *popped) acquire(ctx context.Context, all []gained) error {
 }
 
 func (o *popped) acquireTopic(ctx context.Context, t *topic, key rocketmq.Queue) error {
-	s, err := newPoppedTopic(o.c, o.protocol, t, key)
+	s, err := newPoppedTopic(o, t, key)
 	if err != nil {
 		return err
 	}

@@ -57,12 +57,13 @@ type poppedTopic struct {
 	quick     int64         // messages that were handled since perCall was last unknown or above popAhead
 }
 
-func newPoppedTopic(c *HandlerConsumer, protocol pop.Protocol, t *topic, key rocketmq.Queue) (*poppedTopic, error) {
+func newPoppedTopic(o *popped, t *topic, key rocketmq.Queue) (*poppedTopic, error) {
+	c := o.c
 	cfg := pop.Config{
 		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: t.name, Expr: t.selector}},
 		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest, MaxAttempts: c.hc.MaxAttempts,
 		Start: t.start, Logger: c.cfg.Logger,
-		Protocol: protocol, OnFirstResponse: c.rebalanceSoon, Uncovered: c.uncovered,
+		Protocol: o.protocol, Brokers: &o.brokers, OnFirstResponse: c.rebalanceSoon, Uncovered: c.uncovered,
 	}
 	var order ordering = unordered{}
 	switch {

@@ -29,10 +29,19 @@ func mayBeKVStore(reviveQueue int32) bool {
 
 // hasKVStore finds out which store a broker has. Like any POP, it fails if the broker does not serve the group.
 func (c *receiver) hasKVStore(ctx context.Context, at broker) (bool, error) {
+	// The POPs of other topics take their turns in between, so one of many topics would get only zeros by chance.
+	notKV := &c.brokers.state(at.broker).notKV
+	before := notKV.Load()
 	for range kvAnswers {
 		h, err := c.probe(ctx, at, c.popRequest(at.topic, 0, time.Second))
-		if err != nil || h.ReviveQueue != 0 || h.PopTime == 0 { // ordered POPs ignore pulls, and have another revive queue
+		if err != nil || h.PopTime == 0 {
 			return false, err
+		}
+		if h.ReviveQueue != 0 { // ordered POPs ignore pulls, and have another revive queue
+			notKV.Add(1)
+		}
+		if notKV.Load() != before {
+			return false, nil
 		}
 	}
 	return true, nil
@@ -129,7 +138,7 @@ func (c *receiver) pulledAhead(ctx context.Context, at broker) (map[int32]pullPo
 	f, err := c.cfg.Runtime.Call(ctx, at.addr, &wire.Command{Code: wire.ReqGetConsumeStats, Ext: &wire.ConsumeStatsRequest{Group: c.group, Topic: at.topic.wireName}})
 	switch {
 	case errors.Is(err, rocketmq.ErrNoPermission), fatal(err): // Apache's ACL 2.0 demands Get
-		offsets, err := c.allCommitted(ctx, at, at.queues, offset.Queue.Committed)
+		offsets, err := c.allCommitted(ctx, at, at.queues)
 		for i, committed := range offsets {
 			if committed != offset.None {
 				ahead[at.queues[i]] = pullPosition{committed: committed}

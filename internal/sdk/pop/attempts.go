@@ -23,12 +23,12 @@ func (c *receiver) lostDeliveries(t *topic, broker string) int {
 
 // Attempts returns how many attempts the messages of a broker have.
 func (s *Source) Attempts(broker string) int {
-	return cmp.Or(s.c.cfg.MaxAttempts, s.c.limits.Known(broker), client.DefaultAttempts)
+	return cmp.Or(s.c.cfg.MaxAttempts, s.c.brokers.limits.Known(broker), client.DefaultAttempts)
 }
 
 // Limits returns the GroupAttempts and LostDeliveries of [retrypolicy.Facts] for the messages of a broker.
 func (s *Source) Limits(broker string) (groupAttempts, lostDeliveries int) {
-	return s.c.limits.Known(broker), s.c.lostDeliveries(s.c.topics[0], broker)
+	return s.c.brokers.limits.Known(broker), s.c.lostDeliveries(s.c.topics[0], broker)
 }
 
 // decide returns what happens to a message that has been received. unreadable is why its body cannot be decompressed, or nil.
@@ -58,7 +58,7 @@ func (d *Delivery) deliveriesLeft() int {
 	if !d.c.traits.ServerMakesDeadLetters || d.item != nil {
 		return math.MaxInt
 	}
-	return cmp.Or(d.c.limits.Known(d.Queue.Broker), math.MaxInt) - d.Attempt
+	return cmp.Or(d.c.brokers.limits.Known(d.Queue.Broker), math.MaxInt) - d.Attempt
 }
 
 // IsLast reports whether the server would make a dead letter of the message if it were given back.

@@ -1,7 +1,9 @@
 package pop
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -102,16 +104,9 @@ func (c *Consumer) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var routes []*client.Route
-	for _, t := range c.topics {
-		route, err := c.cfg.Runtime.AwaitRoute(ctx, t.wireName)
-		if err != nil {
-			return err
-		}
-		if err := protocol.CheckRoute(t.name, route); err != nil {
-			return err
-		}
-		routes = append(routes, route)
+	routes, err := c.findRoutes(ctx, protocol)
+	if err != nil {
+		return err
 	}
 	for i, t := range c.topics {
 		t.start.Open(routes[i], late)
@@ -151,6 +146,20 @@ func (c *Consumer) open(ctx context.Context) error {
 	c.groupCheck.GroupChanged()
 	c.watches.Go(c.watchUnread)
 	return nil
+}
+
+// findRoutes returns the routes in the order of the topics, or the error of the first topic that fails.
+func (c *Consumer) findRoutes(ctx context.Context, protocol Protocol) ([]*client.Route, error) {
+	routes := make([]*client.Route, len(c.topics))
+	errs := run.EachLimited(ctx, parallelTopics, c.topics, func(ctx context.Context, t *topic) error {
+		route, err := c.cfg.Runtime.AwaitRoute(ctx, t.wireName)
+		if err != nil {
+			return err
+		}
+		routes[slices.Index(c.topics, t)] = route
+		return protocol.CheckRoute(t.name, route)
+	})
+	return routes, cmp.Or(errs...)
 }
 
 // Close ends waiting calls of Receive, lets those that a broker is answering finish,

@@ -48,7 +48,7 @@ func (c *Consumer) Topics() []string {
 func (c *Consumer) PopSettings() (ordered bool, attempts int) {
 	attempts = c.cfg.MaxAttempts
 	for _, at := range c.brokersOf(c.topics[0]) {
-		attempts = cmp.Or(attempts, c.limits.Known(at.broker))
+		attempts = cmp.Or(attempts, c.brokers.limits.Known(at.broker))
 	}
 	return false, cmp.Or(attempts, client.DefaultAttempts)
 }

@@ -206,7 +206,9 @@ func (c *Consumer) giveBackSurplus(ctx context.Context) {
 	all := c.surplus
 	c.surplus = nil
 	c.mu.Unlock()
+	var left []*Delivery
 	for _, s := range all {
-		c.giveBackAll(ctx, slices.DeleteFunc(s.got, func(d *Delivery) bool { return d.item != nil })) // Their batch gives these back.
+		left = append(left, s.got...)
 	}
+	c.giveBackAll(ctx, slices.DeleteFunc(left, func(d *Delivery) bool { return d.item != nil })) // Their batch gives these back.
 }

@@ -88,6 +88,7 @@ func (c *receiver) receiveWatched(ctx context.Context, limit int, invisible time
 		all := c.refreshLocked(buf[:0])
 		x, due := c.takeItemsLocked(limit, invisible)
 		c.startDueLocked(all)
+		c.watchDueLocked(all, time.Now()) // Otherwise a backlog at one target would hide new messages at the others.
 		c.mu.Unlock()
 		if len(due) > 0 {
 			return x, due, nil
@@ -164,14 +165,12 @@ func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struc
 	ready := false
 	c.mu.Lock()
 	refused, failures := c.failuresLocked(all)
+	c.watchDueLocked(all, now)
 	for _, x := range all {
 		if x.starting || c.throttled[x.broker] {
 			continue // the end of that is signalled
 		}
 		ready = ready || !x.empty && !now.Before(x.retryAt)
-		if x.empty && !x.watched && !now.Before(x.retryAt) {
-			c.watchLocked(x)
-		}
 		if !x.watched && (until.IsZero() || x.retryAt.Before(until)) {
 			until = x.retryAt
 		}

@@ -46,6 +46,8 @@ type Config struct {
 	// Uncovered returns the members whose filters this member's do not cover.
 	Uncovered func(ctx context.Context) (groupcheck.Uncovered, error)
 	Protocol  Protocol
+	// Brokers is shared by the sources of a member. It is nil for a [Consumer].
+	Brokers *Brokers
 	// Start is what the member knows about the start of its only subscription.
 	Start *offset.Topic
 	// Lite makes an ordered source receive lite topics, see lite.go.
@@ -64,7 +66,7 @@ type receiver struct {
 	groupWire []byte
 	topics    []*topic
 	turn      atomic.Uint32 // where the next Receive begins
-	limits    client.AttemptLimits
+	brokers   *Brokers
 	maxFrame  int64
 	memory    *account // nil unless it belongs to a [Source]
 	ordered   bool
@@ -124,7 +126,7 @@ func newReceiver(cfg Config) (*receiver, error) {
 		cfg: cfg, log: cfg.Logger.With("group", cfg.Group), group: rt.Wrap(cfg.Group),
 		calls: run.NewGate(), closing: make(chan struct{}), changed: make(chan struct{}), paused: make(chan struct{}),
 		tasks: run.NewGroup(context.Background()), watches: run.NewGroup(context.Background()),
-		maxFrame: int64(rt.MaxFrame()), throttled: make(map[string]bool),
+		maxFrame: int64(rt.MaxFrame()), throttled: make(map[string]bool), brokers: cmp.Or(cfg.Brokers, new(Brokers)),
 	}
 	c.groupWire = []byte(c.group)
 	c.pollsAllowed, c.stopPolls = context.WithCancel(context.Background())

@@ -110,6 +110,11 @@ func (c *Consumer) warnOfMissingOffsets() {
 }
 
 func (c *receiver) start(ctx context.Context, at broker) error {
+	starting, queues := c.brokers.state(at.broker).starting, int64(min(len(at.queues), startingQueues))
+	if err := starting.Acquire(ctx, queues); err != nil {
+		return context.Cause(ctx)
+	}
+	defer starting.Release(queues)
 	// The pulls of a search that failed have to be rewound, even if the queue has an offset by now.
 	if id := at.searching; id != nil && slices.Contains(at.queues, *id) {
 		if err := c.startSinceByPulls(ctx, at, *id); err != nil {
@@ -172,10 +177,12 @@ func (c *receiver) startNow(ctx context.Context, at broker, missing []int32) err
 		if round == startRounds {
 			return fmt.Errorf("%w: the broker sets no offset for %d queues", rocketmq.ErrUnavailable, len(missing))
 		}
-		for i := 0; i < len(missing) && err == nil; i++ {
-			req.QueueID = missing[i]
-			_, err = c.probe(ctx, at, req)
-		}
+		err = eachQueue(ctx, missing, func(ctx context.Context, id int32) error {
+			req := req
+			req.QueueID = id
+			_, err := c.probe(ctx, at, req)
+			return err
+		})
 	}
 	return err
 }
@@ -193,21 +200,31 @@ func (c *receiver) probe(ctx context.Context, at broker, req wire.PopRequest) (w
 
 // startSince commits the offsets that queues had when this member began.
 func (c *receiver) startSince(ctx context.Context, at broker, missing []int32) error {
-	offsets, err := c.allCommitted(ctx, at, missing, offset.Queue.CommittedOrYoung)
+	needsPulls := make([]bool, len(missing))
+	err := eachQueue(ctx, missing, func(ctx context.Context, id int32) error {
+		committed, err := c.queue(at, id).CommittedOrYoung(ctx)
+		if err != nil || committed.Offset != offset.None {
+			return err // A young queue is read from its beginning.
+		}
+		found, err := c.queue(at, id).SearchLog(ctx, at.topic.start.Since())
+		switch {
+		case err != nil:
+			return err
+		case !found.Exact:
+			needsPulls[slices.Index(missing, id)] = true
+		case found.Offset > 0:
+			return c.commitFirst(ctx, at, id, found.Offset)
+		}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	for i, id := range missing {
-		if offsets[i] != offset.None {
-			continue // A young queue is read from its beginning.
+	for i, id := range missing { // One at a time, because a target remembers one unfinished search.
+		if !needsPulls[i] {
+			continue
 		}
-		found, err := c.queue(at, id).SearchLog(ctx, at.topic.start.Since())
-		if err == nil && !found.Exact {
-			err = c.startSinceByPulls(ctx, at, id)
-		} else if err == nil && found.Offset > 0 {
-			err = c.commitFirst(ctx, at, id, found.Offset)
-		}
-		if err != nil {
+		if err := c.startSinceByPulls(ctx, at, id); err != nil {
 			return err
 		}
 	}
@@ -269,7 +286,7 @@ func (c *receiver) awaitOffsets(ctx context.Context, at broker, missing []int32)
 
 // withoutOffset returns the queues in which the group has no offset.
 func (c *receiver) withoutOffset(ctx context.Context, at broker, queues []int32) (missing []int32, err error) {
-	offsets, err := c.allCommitted(ctx, at, queues, offset.Queue.Committed)
+	offsets, err := c.allCommitted(ctx, at, queues)
 	for i, committed := range offsets {
 		if committed == offset.None {
 			missing = append(missing, queues[i])
@@ -278,18 +295,23 @@ func (c *receiver) withoutOffset(ctx context.Context, at broker, queues []int32)
 	return missing, err
 }
 
-// allCommitted returns the results of a query for queues of a target, in their order.
-func (c *receiver) allCommitted(ctx context.Context, at broker, queues []int32, query func(offset.Queue, context.Context) (offset.Committed, error)) ([]int64, error) {
+// allCommitted returns the group's offsets in queues of a target, in their order.
+func (c *receiver) allCommitted(ctx context.Context, at broker, queues []int32) ([]int64, error) {
 	offsets := make([]int64, len(queues))
-	errs := run.Each(ctx, queues, func(ctx context.Context, id int32) error {
-		committed, err := query(c.queue(at, id), ctx)
+	err := eachQueue(ctx, queues, func(ctx context.Context, id int32) error {
+		committed, err := c.queue(at, id).Committed(ctx)
 		offsets[slices.Index(queues, id)] = committed.Offset
 		return err
 	})
-	if err := cmp.Or(errs...); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return offsets, nil
+}
+
+// eachQueue calls f for queues of a target at the same time, and returns the first error.
+func eachQueue(ctx context.Context, queues []int32, f func(ctx context.Context, id int32) error) error {
+	return cmp.Or(run.EachLimited(ctx, startingQueues, queues, f)...)
 }
 
 // committed returns the group's offset in a queue of any topic, or offset.None.

@@ -258,6 +258,16 @@ func refusal(code int32, addr string, f *wire.Frame) error {
 	return err
 }
 
+// watchDueLocked gives a watch to the empty targets that have none, unless they must not be asked yet.
+func (c *receiver) watchDueLocked(all []*target, now time.Time) {
+	for _, x := range all {
+		mayAsk := !x.starting && !c.throttled[x.broker] && !now.Before(x.retryAt)
+		if mayAsk && x.empty && !x.watched {
+			c.watchLocked(x)
+		}
+	}
+}
+
 // watchLocked asks the broker to report when a target has messages. The caller holds
 // c.mu.
 func (c *receiver) watchLocked(x *target) {

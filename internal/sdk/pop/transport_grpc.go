@@ -34,7 +34,7 @@ func (t *grpcTransport) join(ctx context.Context, x *target, addr string, sub wi
 	}
 	group, err := link.Join(ctx, t.session, sub)
 	if err == nil {
-		t.c.limits.Set(x.broker, group.Attempts)
+		t.c.brokers.limits.Set(x.broker, group.Attempts)
 	}
 	return link, group, err
 }
@@ -90,12 +90,9 @@ func (c *receiver) commitStart(ctx context.Context, at broker) error {
 	if err != nil {
 		return err
 	}
-	for _, id := range missing {
-		if err := c.commitFirst(ctx, at, id, 0); err != nil { // a POP corrects an offset that is too low
-			return err
-		}
-	}
-	return nil
+	return eachQueue(ctx, missing, func(ctx context.Context, id int32) error {
+		return c.commitFirst(ctx, at, id, 0) // a POP corrects an offset that is too low
+	})
 }
 
 func (c *receiver) notFIFO() error {
@@ -137,7 +134,7 @@ func (t *grpcTransport) watchMovedDeadLetters(ctx context.Context) {
 }
 
 func (t *grpcTransport) groupAttempts(_ context.Context, x *target) int {
-	return t.c.limits.Known(x.broker)
+	return t.c.brokers.limits.Known(x.broker)
 }
 
 func (t *grpcTransport) poll(ctx context.Context, x *target, addr string, p client.Poll) ([]*Delivery, error) {

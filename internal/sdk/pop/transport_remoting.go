@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -39,6 +40,13 @@ func (t remotingTransport) start(ctx context.Context, at broker) error {
 			c.log.Debug("cannot look for messages that only a compaction log has", "topic", at.topic.name, "broker", at.broker, "err", err)
 		}
 	}
+	if err == nil && len(c.topics) > 1 {
+		// Receive asks one target after the other, so it must not try each empty topic first. Watches run
+		// together, and end at once if a message has come since the probe.
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		at.empty = at.rest == 0
+	}
 	return err
 }
 
@@ -47,7 +55,7 @@ func (t remotingTransport) groupAttempts(ctx context.Context, x *target) int {
 	c.mu.Lock()
 	addr := x.addr
 	c.mu.Unlock()
-	return c.limits.Get(ctx, c.cfg.Runtime, c.group, x.broker, addr)
+	return c.brokers.attempts(ctx, c.cfg.Runtime, c.group, x.broker, addr)
 }
 
 func (t remotingTransport) ack(ctx context.Context, all []*Delivery) []error {
@@ -82,7 +90,8 @@ var errNoBatches = errors.New("the broker does not know batches of acknowledgeme
 func (t remotingTransport) ackBatch(ctx context.Context, all []*Delivery) error {
 	first := firstToExpire(all)
 	body := wire.BatchAck{Broker: first.Queue.Broker}
-	for _, d := range all {
+	// Handlers finish in any order, and Apache's brokers store a record for each entry.
+	for _, d := range slices.SortedStableFunc(slices.Values(all), byCheckpoint) {
 		h := &d.handle
 		if n := len(body.Acks); n > 0 && sameCheckpoint(&body.Acks[n-1], h) && body.Acks[n-1].Add(h.Offset) {
 			continue
@@ -107,6 +116,12 @@ func (t remotingTransport) ackBatch(ctx context.Context, all []*Delivery) error 
 		return errNoBatches
 	}
 	return err
+}
+
+// byCheckpoint is an order in which the messages of a checkpoint are together. The caller has acquired their handles.
+func byCheckpoint(a, b *Delivery) int {
+	x, y := &a.handle, &b.handle
+	return cmp.Or(cmp.Compare(x.PopTime, y.PopTime), cmp.Compare(x.QueueID, y.QueueID), cmp.Compare(x.Start, y.Start))
 }
 
 // sameCheckpoint reports whether a handle belongs to the same checkpoint as an entry.
@@ -148,7 +163,7 @@ func (t remotingTransport) deadLetter(ctx context.Context, d *Delivery) error {
 func (d *Delivery) dropsSendBack(ctx context.Context) bool {
 	c := d.c
 	addr, err := c.master(d.topic, d.Queue.Broker)
-	return err != nil || c.limits.DropsSendBacks(ctx, c.cfg.Runtime, c.group, d.Queue.Broker, addr)
+	return err != nil || c.brokers.limits.DropsSendBacks(ctx, c.cfg.Runtime, c.group, d.Queue.Broker, addr)
 }
 
 // sendDeadLetter is [Delivery.DeadLetter] with the member's own copy, over remoting.

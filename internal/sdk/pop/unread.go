@@ -1,7 +1,6 @@
 package pop
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
-	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
@@ -61,7 +59,7 @@ func (c *receiver) watchUnread(ctx context.Context) {
 // warnCompacted warns if a group that is at the beginning of a topic misses messages that only the compaction log has.
 func (c *receiver) warnCompacted(ctx context.Context, at broker) error {
 	var missed atomic.Bool
-	errs := run.Each(ctx, at.queues, func(ctx context.Context, id int32) error {
+	err := eachQueue(ctx, at.queues, func(ctx context.Context, id int32) error {
 		p := c.place(at, id)
 		lowest, err := c.queue(at, id).FirstInLog(ctx)
 		if err != nil || lowest <= 0 {
@@ -81,7 +79,7 @@ func (c *receiver) warnCompacted(ctx context.Context, at broker) error {
 		c.log.Warn("the compaction log has older messages, which brokers do not pop", "topic", at.topic.name, "broker", at.broker,
 			"remedy", "read the topic with a consumer that pulls")
 	}
-	return cmp.Or(errs...)
+	return err
 }
 
 // countUnread returns the group's lag in a topic at a broker, or 0 if a member subscribes to it.
