@@ -40,6 +40,31 @@ func TestPopKeepsRequestsInFlight(t *testing.T) {
 	}
 }
 
+// If another member has taken the rest of a backlog, only one of the many requests goes on waiting for messages.
+func TestPopWaitsWithOneRequest(t *testing.T) {
+	slow.Test(t)
+	virtual(t, 8, func(t *testing.T, b *testbroker.Cluster) {
+		sendKeyed(t, b, 3000, modulo(100))
+		held := b.On(testbroker.PopMessage).Skip(50).Times(16).Hold()
+		var got received
+		b.Run(t, newPop(t, b.Client(t), subscribeT(got.handle)))
+		require.NoError(t, held.Wait(t.Context(), 16))
+		other := start(t, newPop(t, b.Client(t), subscribeT(got.handle)))
+		synctest.Wait()
+		require.Equal(t, 3000, got.count())
+		require.NoError(t, other.stop())
+		held.Release()
+		synctest.Wait()
+
+		pops := b.On(testbroker.PopMessage).Hold()
+		sendKeyed(t, b, 1, modulo(1))
+		require.NoError(t, pops.Wait(t.Context(), 1))
+		synctest.Wait()
+		require.Equal(t, 1, pops.Hits())
+		pops.Release()
+	})
+}
+
 // A full batch of acknowledgements does not wait for the response to earlier ones.
 func TestPopOverlapsAcknowledgements(t *testing.T) {
 	virtual(t, 8, func(t *testing.T, b *testbroker.Cluster) {

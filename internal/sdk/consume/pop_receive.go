@@ -172,8 +172,8 @@ func (s *poppedTopic) receive(ctx context.Context, limit int, end func()) {
 		clock.Sleep(ctx, clock.Real(), popRefused)
 	}
 	s.asked.Add(-int64(limit))
+	end() // first, or the next call would count one POP too few
 	s.receives.Add(-1)
-	end()
 	s.wake()
 }
 

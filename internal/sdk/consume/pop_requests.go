@@ -24,7 +24,7 @@ const popDeniedFor = time.Minute
 
 // popPendingChanges is how many retries and given back messages may wait for a broker before it is asked for no
 // more messages. Each takes a request.
-const popPendingChanges = 4 * parallelRequests
+const popPendingChanges = 64
 
 // popParallelChanges is how many changes of the invisible time are in flight for a topic at a broker. A member that
 // closes during a backlog gives back some hundred messages.

@@ -195,9 +195,23 @@ func (c *receiver) wait(ctx context.Context, all []*target, changed <-chan struc
 	if hasItems && (until.IsZero() || due.Before(until)) {
 		until = due
 	}
+	c.mu.Lock()
+	if c.prefetches && c.waiting > 0 {
+		c.mu.Unlock()
+		return errAnotherWaits
+	}
+	c.waiting++
+	c.mu.Unlock()
 	c.sleep(ctx, changed, until)
+	c.mu.Lock()
+	c.waiting--
+	c.mu.Unlock()
 	return c.ended(ctx, failures)
 }
+
+// errAnotherWaits ends the further calls of a source after a backlog. They would keep their room in the
+// budget from other sources, and all send a POP for the next message.
+var errAnotherWaits = errors.New("another call waits for messages")
 
 // failuresLocked returns why targets fail, and whether all of them refuse permanently.
 func (c *receiver) failuresLocked(all []*target) (refused bool, failures error) {

@@ -92,7 +92,7 @@ type receiver struct {
 	items     []*item         // of packed batches, not yet acknowledged
 	polls     int             // in flight, at all targets
 	arrivals  []*arrival      // see poll.go
-	waiting   int             // calls that wait for one
+	waiting   int             // calls that wait for one, or for a watch
 	paused    chan struct{}   // closed while no arrivals are wanted
 }
 

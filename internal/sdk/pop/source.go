@@ -41,9 +41,12 @@ func NewSource(cfg Config, ordered bool, share *budget.Budget) (*Source, error) 
 	return &Source{c: c, noServers: c.followServers()}, nil
 }
 
-// Receive is [Consumer.Receive].
+// Receive is [Consumer.Receive]. It may return nothing if another call is waiting for messages.
 func (s *Source) Receive(ctx context.Context, limit int, invisible time.Duration) ([]*Delivery, error) {
 	_, got, err := s.c.receive(ctx, limit, invisible)
+	if err == errAnotherWaits {
+		return nil, nil
+	}
 	return got, err
 }
 
