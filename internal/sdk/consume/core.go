@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -113,22 +114,19 @@ func (c *core) useLeases(kind lease.Kind) {
 // findTopics waits until the topics have routes, and asks brokers to check the filters.
 func (c *core) findTopics(ctx context.Context) error {
 	topics := c.topics.all()
-	errs := run.EachLimited(ctx, parallelRequests, topics, func(ctx context.Context, t *topic) error {
+	open := func(ctx context.Context, t *topic) error {
 		t.start.Begin()
-		if t.retry {
-			return nil // It may have to be created at the brokers of the others.
-		}
-		return t.open(ctx, c.cfg.Runtime.Route, false)
-	})
-	for i, t := range topics {
-		if err := errs[i]; err != nil && !errors.Is(err, client.ErrTopicNotFound) && !errors.Is(err, client.ErrUnavailable) {
-			return err
-		}
-		if err := t.open(ctx, c.cfg.Runtime.AwaitRoute, false); err != nil { // One topic at a time waits for a broker.
-			return err
-		}
+		return t.open(ctx, c.cfg.Runtime.AwaitRoute, false)
 	}
-	return nil
+	subscribed := len(topics)
+	if i := slices.IndexFunc(topics, func(t *topic) bool { return t.retry }); i >= 0 {
+		subscribed = i
+	}
+	if err := cmp.Or(run.EachLimited(ctx, parallelRequests, topics[:subscribed], open)...); err != nil {
+		return err
+	}
+	// The retry topic may have to be created at the brokers of the others.
+	return cmp.Or(run.Each(ctx, topics[subscribed:], open)...)
 }
 
 // start starts the goroutines in a group, which the consumer ends when it has closed everything else.

@@ -219,7 +219,11 @@ func (b *claimBroker) pass(ctx context.Context) error {
 		b.keeper.mu.Unlock()
 	}
 	finish(others, held, err)
-	_ = b.unlock(ctx, claimTester, free) // A member that needs one of them unlocks it.
+	b.keeper.mu.Lock()
+	defer b.keeper.mu.Unlock()
+	for _, q := range free { // The next pass unlocks them. A member that needs one of them earlier does that itself.
+		b.noteChangeLocked(claimKey{q, claimTester})
+	}
 	return cmp.Or(err, urgentErr)
 }
 

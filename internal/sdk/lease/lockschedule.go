@@ -16,7 +16,7 @@ const (
 	// BrokerLease is how long brokers keep a lock that is not renewed.
 	BrokerLease = time.Minute
 	// unlocksAtOnce is how many requests at most unlock queues of a broker at a time.
-	unlocksAtOnce = 64
+	unlocksAtOnce = 256
 	// lockNotice is the least time for which other members can have locks before the log says so.
 	lockNotice = 5 * time.Second
 )

@@ -262,12 +262,17 @@ func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) e
 	return nil
 }
 
-// commitFirst commits an offset unless another member has been faster.
+// commitFirst commits an offset unless another member has been faster. One call for a target goes ahead of the
+// others, because Apache's brokers can lose one of a group's first commits in a topic if they handle several at once.
 func (c *receiver) commitFirst(ctx context.Context, at broker, id int32, start int64) error {
-	if stored, err := c.committed(ctx, at, at.topic.wireName, id); stored != offset.None || err != nil {
-		return err
-	}
-	return c.queue(at, id).Commit(ctx, start)
+	commit := run.OnceValue(func() error {
+		if stored, err := c.committed(ctx, at, at.topic.wireName, id); stored != offset.None || err != nil {
+			return err
+		}
+		return c.queue(at, id).Commit(ctx, start)
+	})
+	_ = at.firstCommit.Do(ctx, commit) // The error may belong to another queue.
+	return commit()
 }
 
 // awaitOffsets waits a moment for missing offsets, because another member may be starting the group.

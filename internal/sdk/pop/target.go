@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
@@ -42,7 +43,8 @@ type target struct {
 	clockKnown atomic.Bool  // only for lite topics
 
 	// searching is the queue in which a search with pulls has begun and not finished. Only the running start uses it.
-	searching *int32
+	searching   *int32
+	firstCommit run.Once // see [receiver.commitFirst]
 
 	// Guarded by receiver.mu.
 	addr     string

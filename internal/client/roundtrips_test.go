@@ -1,0 +1,191 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/selector"
+	"github.com/gorocketmq/rocketmq/testbroker"
+	"github.com/gorocketmq/rocketmq/topology"
+)
+
+// roundTrip is long enough that the client's own pauses do not count.
+const roundTrip = 100 * time.Millisecond
+
+// A farCluster has topics with one message in each of their queues, and is a round trip away, in virtual time.
+type farCluster struct {
+	*testing.T
+	cluster *testbroker.Cluster
+	topics  []string
+	handled chan *rocketmq.MessageView
+}
+
+const farQueues = 8
+
+func withFarCluster(t *testing.T, topics int, f func(e farCluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		e := farCluster{T: t, handled: make(chan *rocketmq.MessageView, 2*topics*farQueues)}
+		opts := []testbroker.Option{testbroker.Virtual()}
+		for i := range topics {
+			e.topics = append(e.topics, fmt.Sprint("T", i))
+			opts = append(opts, testbroker.Topic(e.topics[i], farQueues))
+		}
+		e.cluster = testbroker.New(t, opts...)
+		e.fill()
+		f(e)
+	})
+}
+
+func (e farCluster) fill() {
+	p := newProducer(e.T, e.cluster.Client(e))
+	for _, topic := range e.topics {
+		for range farQueues {
+			_, err := p.Send(e.Context(), &rocketmq.Message{Topic: topic, Body: []byte("m")})
+			require.NoError(e, err)
+		}
+	}
+}
+
+func (e farCluster) client() *rocketmq.Client {
+	servers := append(e.cluster.NameServers(), e.cluster.Addr("broker-a"))
+	return e.cluster.Client(e, line{Buffer: 16 << 20, Delay: roundTrip / 2}.to(e.cluster, servers...))
+}
+
+func (e farCluster) awaitAll() {
+	for range len(e.topics) * farQueues {
+		<-e.handled
+	}
+}
+
+func (e farCluster) handle(_ context.Context, m *rocketmq.MessageView) error {
+	e.handled <- m
+	return nil
+}
+
+func roundTrips(f func()) int {
+	began := time.Now()
+	f()
+	return int(time.Since(began) / roundTrip)
+}
+
+type member interface{ Close(context.Context) error }
+
+func (e farCluster) push(opts ...consumer.PushOption) member {
+	for _, topic := range e.topics {
+		opts = append(opts, consumer.Subscribe(topic, selector.All(), consumer.Each(e.handle)))
+	}
+	c, err := consumer.NewPush(e.client(), "G", opts...)
+	require.NoError(e, err)
+	e.cluster.Run(e, c)
+	return c
+}
+
+func (e farCluster) ordered() member {
+	var opts []consumer.OrderedOption
+	for _, topic := range e.topics {
+		opts = append(opts, consumer.Subscribe(topic, selector.All(), consumer.Each(e.handle)))
+	}
+	c, err := consumer.NewOrdered(e.client(), "G", opts...)
+	require.NoError(e, err)
+	e.cluster.Run(e, c)
+	return c
+}
+
+func (e farCluster) litePull() member {
+	var opts []consumer.LitePullOption
+	for _, topic := range e.topics {
+		opts = append(opts, consumer.FromTopic(topic, selector.All()))
+	}
+	c, err := consumer.NewLitePull(e.client(), "G", opts...)
+	require.NoError(e, err)
+	go func() {
+		for m, err := range c.Messages(e.Context()) {
+			if err != nil {
+				return
+			}
+			e.handled <- m
+		}
+	}()
+	return c
+}
+
+func TestTopicsAddNoRoundTripsToAConsumer(t *testing.T) {
+	kinds := map[string]func(farCluster) member{
+		"Push":     func(e farCluster) member { return e.push() },
+		"Ordered":  farCluster.ordered,
+		"LitePull": farCluster.litePull,
+		"Broadcast": func(e farCluster) member {
+			return e.push(consumer.Broadcast(consumer.MemoryOffsets()), fromEarliest)
+		},
+	}
+	for name, join := range kinds {
+		t.Run(name, func(t *testing.T) {
+			count := func(topics int) map[string]int {
+				took := make(map[string]int)
+				withFarCluster(t, topics, func(e farCluster) {
+					var first, second member
+					took["new group"] = roundTrips(func() { first = join(e); e.awaitAll() })
+					took["close"] = roundTrips(func() { require.NoError(e, first.Close(e.Context())) })
+					if name == "Broadcast" {
+						return
+					}
+					e.fill()
+					took["known group"] = roundTrips(func() { first = join(e); e.awaitAll() })
+					second = join(e)
+					time.Sleep(time.Minute)
+					took["handover"] = roundTrips(func() {
+						require.NoError(e, first.Close(e.Context()))
+						e.fill()
+						e.awaitAll()
+					})
+					require.NoError(e, second.Close(e.Context()))
+					require.Empty(e, e.handled, "no message is repeated")
+				})
+				return took
+			}
+			one, many := count(1), count(30)
+			t.Log(one, many)
+			for step := range one {
+				// The queues may share two passes of the claims.
+				require.LessOrEqual(t, many[step], one[step]+2, step)
+			}
+		})
+	}
+}
+
+func TestNewGroupGetsItsFirstMessageAfterFiveRoundTrips(t *testing.T) {
+	withFarCluster(t, 1, func(e farCluster) {
+		const routes = 2 // of the topic, and of the retry topic
+		took := roundTrips(func() {
+			e.push()
+			<-e.handled
+		})
+		require.LessOrEqual(e, took, routes+5)
+	})
+}
+
+func TestTopicsAddNoRoundTripsToAPlan(t *testing.T) {
+	count := func(topics int) (took int) {
+		withFarCluster(t, 1, func(e farCluster) {
+			plan := topology.Plan{Groups: []topology.Group{{Name: "G"}}}
+			for i := range topics {
+				name := fmt.Sprint("new", i)
+				plan.Topics = append(plan.Topics, topology.Topic{Name: name})
+				plan.Groups[0].Topics = append(plan.Groups[0].Topics, name)
+			}
+			took = roundTrips(func() {
+				_, err := plan.Create(e.Context(), e.client())
+				require.NoError(e, err)
+			})
+		})
+		return took
+	}
+	require.LessOrEqual(t, count(16), count(2)+1) // Some may ask again whether the name servers list them.
+}
