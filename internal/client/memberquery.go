@@ -3,9 +3,11 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/alloc"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 	"github.com/gorocketmq/rocketmq/internal/wire"
@@ -17,19 +19,25 @@ type MemberQuery struct {
 	r     *Runtime
 	group string
 
-	mu    sync.Mutex                            // guards asked
-	asked map[string]func() (memberList, error) // by address
+	mu             sync.Mutex                            // guards the maps
+	asked          map[string]func() (memberList, error) // by address
+	askedElsewhere map[string]func() (memberList, error) // the same for requests with a shorter time limit
 }
 
 // A memberList is a server's response to the request for members.
 type memberList struct {
-	frame *wire.Frame
-	conn  *remoting.Conn
+	ids  []string // sorted
+	conn *remoting.Conn
+	// refusal is an error that another broker would return, too.
+	refusal error
 }
 
 // QueryMembers does no I/O.
 func (r *Runtime) QueryMembers(group string) *MemberQuery {
-	return &MemberQuery{r: r, group: group, asked: make(map[string]func() (memberList, error))}
+	return &MemberQuery{
+		r: r, group: group,
+		asked: make(map[string]func() (memberList, error)), askedElsewhere: make(map[string]func() (memberList, error)),
+	}
 }
 
 // Members is [MemberQuery.Members] for a single topic.
@@ -58,58 +66,64 @@ func (q *MemberQuery) Members(ctx context.Context, topic string) (ids []string, 
 		}
 	}
 	for _, name := range append(now, later...) {
-		addr := r.Reader(rt.Brokers[name])
 		var listed memberList
-		listed, err = q.ask(ctx, addr)
-		f := listed.frame
+		listed, err = q.listAt(ctx, q.asked, r.Reader(rt.Brokers[name]))
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return nil, made, err
 		case err != nil:
 			continue // ask the next broker
-		case RefusalOf(f.Code, string(f.Remark)) == Unreachable:
-			err = r.Refused(wire.ReqGetConsumerListByGroup, addr, f)
-			continue
-		case f.Code == wire.RespSystemError:
-			return nil, r.members.listedBy(listKey{topic, name}, listed.conn), nil // "no consumer for this group"
-		case f.Code != wire.RespSuccess:
-			return nil, made, r.Refused(wire.ReqGetConsumerListByGroup, addr, f)
+		case listed.refusal != nil:
+			return nil, made, listed.refusal
 		}
-		var list wire.ConsumerList
-		if list, err = wire.DecodeConsumerList(f.Body); err == nil {
-			return list.IDs, r.members.listedBy(listKey{topic, name}, listed.conn), nil
-		}
-		err = fmt.Errorf("member list of group %q from %s cannot be read: %w", q.group, addr, err)
+		return slices.Clone(listed.ids), r.members.listedBy(listKey{topic, name}, listed.conn), nil
 	}
 	return nil, made, err
 }
 
-func (q *MemberQuery) ask(ctx context.Context, addr string) (memberList, error) {
+// listAt asks a server, unless one of the maps of q says that it has been asked.
+func (q *MemberQuery) listAt(ctx context.Context, asked map[string]func() (memberList, error), addr string) (memberList, error) {
 	q.mu.Lock()
-	if q.asked[addr] == nil {
-		q.asked[addr] = run.OnceValues(func() (memberList, error) {
-			req := &wire.Command{Code: wire.ReqGetConsumerListByGroup, Ext: &wire.GroupRequest{Group: q.group}}
-			frame, conn, err := q.r.exchange(ctx, q.r.limitFor(ctx), addr, req)
-			return memberList{frame, conn}, err
-		})
+	if asked[addr] == nil {
+		asked[addr] = run.OnceValues(func() (memberList, error) { return q.ask(ctx, addr) })
 	}
-	result := q.asked[addr]
+	result := asked[addr]
 	q.mu.Unlock()
 	return result()
 }
 
+func (q *MemberQuery) ask(ctx context.Context, addr string) (memberList, error) {
+	req := &wire.Command{Code: wire.ReqGetConsumerListByGroup, Ext: &wire.GroupRequest{Group: q.group}}
+	f, conn, err := q.r.exchange(ctx, q.r.limitFor(ctx), addr, req)
+	switch {
+	case err != nil:
+		return memberList{}, err
+	case RefusalOf(f.Code, string(f.Remark)) == Unreachable:
+		return memberList{}, q.r.Refused(req.Code, addr, f)
+	case f.Code == wire.RespSystemError: // "no consumer for this group"
+		return memberList{conn: conn}, nil
+	case f.Code != wire.RespSuccess:
+		return memberList{refusal: q.r.Refused(req.Code, addr, f)}, nil
+	}
+	list, err := wire.DecodeConsumerList(f.Body)
+	if err != nil {
+		return memberList{}, fmt.Errorf("member list of group %q from %s cannot be read: %w", q.group, addr, err)
+	}
+	alloc.SortMembers(list.IDs) // Sorting them again for each topic is cheap then.
+	return memberList{ids: list.IDs, conn: conn}, nil
+}
+
 const (
-	// otherBrokers is how many brokers [Runtime.MembersElsewhere] asks at most, and
+	// otherBrokers is how many brokers [MemberQuery.Elsewhere] asks at most, and
 	// otherBrokersWait how long it waits for them.
 	otherBrokers     = 2
 	otherBrokersWait = 300 * time.Millisecond
 )
 
-// MembersElsewhere returns the members of a consumer group that other brokers of a
-// route list than the one that [Runtime.Members] asks first. It is for those who do not
-// trust that one, because it may have been restarted a moment ago. Brokers that do not
-// answer are left out.
-func (r *Runtime) MembersElsewhere(ctx context.Context, group string, rt *Route) (ids []string) {
+// Elsewhere returns the members that other brokers of a route list than the one that [MemberQuery.Members] asks
+// first. It is for those who do not trust that one, because it may have been restarted a moment ago. Brokers that
+// do not answer are left out.
+func (q *MemberQuery) Elsewhere(ctx context.Context, rt *Route) (ids []string) {
 	names := rt.BrokerNames()
 	if len(names) < 2 {
 		return nil
@@ -117,25 +131,16 @@ func (r *Runtime) MembersElsewhere(ctx context.Context, group string, rt *Route)
 	ctx, cancel := context.WithTimeout(ctx, otherBrokersWait)
 	defer cancel()
 	var mu sync.Mutex // guards ids
-	g := run.NewGroup(ctx)
-	for _, name := range names[max(1, len(names)-otherBrokers):] {
-		addr := r.Reader(rt.Brokers[name])
-		if !r.RetryAt(addr).IsZero() {
-			continue
+	run.Each(ctx, names[max(1, len(names)-otherBrokers):], func(ctx context.Context, name string) error {
+		addr := q.r.Reader(rt.Brokers[name])
+		if !q.r.RetryAt(addr).IsZero() {
+			return nil
 		}
-		g.Go(func(ctx context.Context) {
-			f, err := r.Call(ctx, addr, &wire.Command{Code: wire.ReqGetConsumerListByGroup, Ext: &wire.GroupRequest{Group: group}})
-			if err != nil {
-				return
-			}
-			if list, err := wire.DecodeConsumerList(f.Body); err == nil {
-				mu.Lock()
-				ids = append(ids, list.IDs...)
-				mu.Unlock()
-			}
-		})
-	}
-	g.Wait()
-	g.Cancel(nil)
+		listed, err := q.listAt(ctx, q.askedElsewhere, addr)
+		mu.Lock()
+		defer mu.Unlock()
+		ids = append(ids, listed.ids...)
+		return err
+	})
 	return ids
 }

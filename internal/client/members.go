@@ -18,6 +18,7 @@ type members struct {
 	producers map[string][]*ProducerHooks
 	consumers map[string]Consumer
 	reserved  map[string]bool // groups whose consumer has left, but has not closed yet
+	hadLeaver bool            // a consumer has left its group
 	version   uint64          // incremented when a group joins, and when brokers need another heartbeat
 	joined    uint64          // the version with which the last group has joined
 	sources   map[listKey]listSource
@@ -148,6 +149,7 @@ func (r *Runtime) unregisterConsumer(ctx context.Context, group string, reserve 
 	m := &r.members
 	m.mu.Lock()
 	_, ok := m.consumers[group]
+	m.hadLeaver = m.hadLeaver || ok
 	delete(m.consumers, group)
 	delete(m.reserved, group)
 	if ok && reserve {
@@ -158,6 +160,13 @@ func (r *Runtime) unregisterConsumer(ctx context.Context, group string, reserve 
 		return nil
 	}
 	return r.leave(ctx, wire.UnregisterClientRequest{ClientID: r.id, ConsumerGroup: group})
+}
+
+// IDIsUnused reports whether no consumer that has ended can have had this client's id, in this process or another.
+func (r *Runtime) IDIsUnused() bool {
+	r.members.mu.Lock()
+	defer r.members.mu.Unlock()
+	return r.cfg.InstanceName == "" && !r.members.hadLeaver
 }
 
 func (m *members) consumer(group string) Consumer {

@@ -189,3 +189,19 @@ func TestTopicsAddNoRoundTripsToAPlan(t *testing.T) {
 	}
 	require.LessOrEqual(t, count(16), count(2)+1) // Some may ask again whether the name servers list them.
 }
+
+// Queues that have waited for a slow listener must not begin at the offsets that were read before.
+func TestQueuesBehindASlowListenerStartWhereTheGroupIs(t *testing.T) {
+	withFarCluster(t, 4, func(e farCluster) {
+		first := e.push(consumer.OnRebalance(func(_ context.Context, event consumer.Rebalance) {
+			if event.Kind == consumer.Assigned {
+				time.Sleep(20 * time.Second)
+			}
+		}))
+		time.Sleep(5 * time.Second)
+		e.push()
+		time.Sleep(5 * time.Minute)
+		require.Len(e, e.handled, len(e.topics)*farQueues)
+		require.NoError(e, first.Close(e.Context()))
+	})
+}

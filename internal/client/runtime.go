@@ -168,9 +168,6 @@ func (r *Runtime) disconnected(c *remoting.Conn, err error) {
 	}
 }
 
-// HasFixedID reports whether the application has chosen the client's id, so that other processes may have had it.
-func (r *Runtime) HasFixedID() bool { return r.cfg.InstanceName != "" }
-
 // clientID returns ip@instance, like ClientConfig.buildMQClientId. The random instance name
 // distinguishes containers, which may share address and process id.
 func clientID(ip netip.Addr, pid int, instance string) string {

@@ -98,16 +98,19 @@ func (b *Budget) add(bytes int64) {
 	}
 }
 
+// free returns the bytes that are neither used nor expected. It is negative above the limit.
+func (b *Budget) free() int64 { return b.limit - b.used - b.expected }
+
 func (b *Budget) fits(bytes int64) bool {
 	if bytes = min(bytes, b.limit/2); b.held == 0 {
-		return b.used-b.stalledBytes+bytes <= b.limit
+		return bytes <= b.free()+b.stalledBytes
 	}
-	return b.held+bytes <= (b.limit-b.used+b.held)/4*3
+	return b.held+bytes <= (b.free()+b.held)/4*3
 }
 
 // roomForBody reports whether there is room for a body, or no body can make room. Size 0 stands for one like the last.
 func (b *Budget) roomForBody(size int64) bool {
-	if b.used+cmp.Or(size, b.body) <= b.limit {
+	if cmp.Or(size, b.body) <= b.free() {
 		return true
 	}
 	for h := range b.holders {
@@ -138,9 +141,9 @@ func (b *Budget) spare() int64 {
 	case b.contended():
 		return 0
 	case b.stalled:
-		return b.limit/2 - b.used
+		return min(b.limit/2-b.used, b.free())
 	}
-	return (b.limit+b.stalledBytes)/2 - b.used
+	return min((b.limit+b.stalledBytes)/2-b.used, b.free()+b.stalledBytes)
 }
 
 // Spare reports whether a queue that has messages may pull more.
@@ -150,9 +153,9 @@ func (b *Budget) Spare() bool {
 	return b.spare() > 0
 }
 
-// Expect notes that a response of up to bytes may arrive which cannot be dropped. It returns false unless all such
-// responses would fit into three quarters of the limit, besides the bytes in use. Until they arrive, they keep
-// nobody from taking bytes, because nearly all are much smaller.
+// Expect keeps room for a response of up to bytes that cannot be dropped. It returns false unless all such responses
+// fit into three quarters of the limit, besides the bytes in use. Nearly all are much smaller, so that room is taken
+// from the upper end, and others go on reading ahead.
 func (b *Budget) Expect(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -165,9 +168,7 @@ func (b *Budget) Expect(bytes int64) bool {
 
 // EndExpecting undoes a successful [Budget.Expect].
 func (b *Budget) EndExpecting(bytes int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.expected -= bytes
+	b.change(func() { b.expected -= bytes })
 }
 
 // TakeSpare takes bytes for a page that is pulled ahead, if they are in the lower half.

@@ -114,6 +114,8 @@ func TestExpect(t *testing.T) {
 	require.True(t, other.Expect(35))
 	require.False(t, other.Expect(1))
 	require.True(t, other.TakeSpare(10))
+	require.False(t, other.TakeSpare(16), "the expected responses would exceed the limit")
+	require.False(t, b.Share().TryReserve(16))
 	b.EndExpecting(30)
 	require.False(t, other.Expect(21))
 	require.True(t, other.Expect(20))

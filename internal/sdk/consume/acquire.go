@@ -3,12 +3,17 @@ package consume
 import (
 	"context"
 	"errors"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
+
+// listenerWait is how long prepared queues may wait while the listener is busy with others. After that the group may have
+// changed, and their offsets may have moved, so the next rebalance begins again with them.
+const listenerWait = time.Second
 
 // gained is what a rebalance has added of one topic.
 type gained struct {
@@ -28,14 +33,16 @@ type newcomer struct {
 // A batch is the gained queues of a topic at one broker.
 type batch struct {
 	gained
-	broker string
-	room   *semaphore.Weighted // for the queues of the broker that make requests at a time
+	broker   string
+	room     *semaphore.Weighted // for the queues of the broker that make requests at a time
+	starting run.Turn            // one batch of the rebalance at a time waits for the listener
 }
 
 // acquireEach takes the leases of new queues, and meanwhile calls prepare for each. It starts those that prepare accepts.
 // The others are acquired again by the next rebalance, which is soon. A broker that is slow or down does not hold up the others.
 func (c *core) acquireEach(ctx context.Context, all []gained, prepare func(context.Context, newcomer) error) error {
 	var batches []batch
+	starting := run.NewTurn()
 	rooms := make(map[string]*semaphore.Weighted)
 	for _, g := range all {
 		names, by := byBroker(g.queues, g.t.host)
@@ -43,7 +50,7 @@ func (c *core) acquireEach(ctx context.Context, all []gained, prepare func(conte
 			if rooms[name] == nil {
 				rooms[name] = semaphore.NewWeighted(parallelRequests)
 			}
-			batches = append(batches, batch{gained{g.t, by[name], g.shared}, name, rooms[name]})
+			batches = append(batches, batch{gained{g.t, by[name], g.shared}, name, rooms[name], starting})
 		}
 	}
 	errs := run.Each(ctx, batches, func(ctx context.Context, b batch) error {
@@ -87,11 +94,29 @@ func (c *core) acquireBatch(ctx context.Context, b batch, prepare func(context.C
 	if notTaken != nil {
 		return notTaken
 	}
-	back = append(back, c.startAll(ctx, fresh)...)
+	back = append(back, c.startInTurn(ctx, b.starting, fresh)...)
 	if len(back) > 0 {
 		errs = append(errs, c.leases.Release(context.WithoutCancel(ctx), b.broker, leasesOf(back)))
 	}
 	return errors.Join(errs...)
+}
+
+// startInTurn is [core.startAll], but also returns the queues if they do not get their turn within listenerWait.
+func (c *core) startInTurn(ctx context.Context, turn run.Turn, fresh []*queue) (refused []*queue) {
+	if c.listener.f == nil || len(fresh) == 0 {
+		return c.startAll(ctx, fresh)
+	}
+	waiting, cancel := context.WithTimeout(ctx, listenerWait)
+	defer cancel()
+	if turn.TakeContext(waiting) == nil {
+		defer turn.Release()
+		return c.startAll(ctx, fresh)
+	}
+	for _, q := range fresh {
+		q.discard()
+	}
+	c.rebalancer.notePutOff()
+	return fresh
 }
 
 // startAll tells the listener about new queues of a topic, except those that wait for their locks, and

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/alloc"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
-	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/sdk/offset"
 	"github.com/gorocketmq/rocketmq/rebalance"
@@ -24,11 +24,6 @@ var errUnlisted = errors.New("the group's member list does not have this client 
 type balanced struct {
 	c        *core
 	strategy rebalance.Strategy
-	dividing run.Turn // A strategy of the application need not be safe for concurrent use.
-}
-
-func newBalanced(c *core, strategy rebalance.Strategy) *balanced {
-	return &balanced{c: c, strategy: strategy, dividing: run.NewTurn()}
 }
 
 // assign asks a broker for the members and the strategy for this member's queues.
@@ -51,7 +46,7 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 		b.c.findListedPoppers(listed)
 	}
 	if t.division.members.empty() {
-		t.division.members.expect(b.c.rebalancer.elsewhere())
+		t.division.members.expect(b.membersElsewhere(ctx, route))
 	}
 	members, again := t.division.members.update(listed, connected)
 	if !slices.Contains(listed, self) {
@@ -104,22 +99,21 @@ func awaitRetryTopic(t *topic) *assignment {
 	return &assignment{again: time.Second << t.division.rounds}
 }
 
-// membersElsewhere asks other brokers for the members, see [memberList.expect]. The answer is used for all topics of
-// one rebalance. Later it could name members that have left.
-func (c *core) membersElsewhere(ctx context.Context) []string {
-	for _, t := range c.topics.all() {
-		if route := t.route.Load(); route != nil && len(route.Brokers) > 1 {
-			return c.cfg.Runtime.MembersElsewhere(ctx, c.Group(), route)
+// membersElsewhere asks other brokers of a route for the members, see [memberList.expect]. If it has only one, those of
+// another topic stand in.
+func (b *balanced) membersElsewhere(ctx context.Context, route *client.Route) []string {
+	for _, t := range b.c.topics.all() {
+		if len(route.Brokers) > 1 {
+			break
 		}
+		route = cmp.Or(t.route.Load(), route)
 	}
-	return nil
+	return b.c.rebalancer.members.Elsewhere(ctx, route)
 }
 
 // allocate calls the strategy. It may be the application's own: it gets copies of the
 // slices, its result is checked, and a panic is an error.
 func (b *balanced) allocate(in rebalance.Input) (mine []rocketmq.Queue, err error) {
-	b.dividing.Take()
-	defer b.dividing.Release()
 	own := in
 	own.Members, own.Queues = slices.Clone(in.Members), slices.Clone(in.Queues)
 	err = guard.Call[rocketmq.PanicError](func() (err error) {

@@ -49,7 +49,7 @@ func (e *everyQueue) acquire(ctx context.Context, all []gained) error {
 		age := offset.New
 		for _, key := range g.queues {
 			queues = append(queues, e.c.newQueue(g.t, key))
-			if _, ok := stored[key]; ok && !e.store.damaged {
+			if _, ok := stored[key]; ok && !e.store.damaged && !g.t.division.damaged {
 				age = offset.Earlier // All queues are saved together at first, so a missing one was added while the member was away.
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -92,24 +91,23 @@ func (q *queue) offsetAddress() string {
 }
 
 // send calls start for each offset that the broker lacks, for several at a time. It returns the first error of each
-// broker, whose other queues are left out.
+// broker, after which it begins with no further queue there.
 func (o brokerOffsets) send(ctx context.Context, qs []*queue, all bool, start func(x *offset.Request) error) (errs []error) {
-	due := make(map[*queue]*offset.Request)
-	for _, q := range qs {
-		if x, _ := o.uncommitted(q, all); x != nil {
-			due[q] = x
-		}
-	}
-	addrs, by := byBroker(slices.Collect(maps.Keys(due)), func(q *queue) string { return due[q].Addr() })
+	due := slices.DeleteFunc(slices.Clone(qs), func(q *queue) bool {
+		x, _ := o.uncommitted(q, all)
+		return x == nil
+	})
+	addrs, by := byBroker(due, (*queue).offsetAddress)
 	errs = run.Each(ctx, addrs, func(_ context.Context, addr string) error {
 		var failed atomic.Pointer[error]
 		run.EachLimited(ctx, parallelRequests, by[addr], func(_ context.Context, q *queue) error {
-			if failed.Load() != nil {
+			x, _ := o.uncommitted(q, all) // The queue may have been moved or lost while it waited for its turn.
+			if x == nil || failed.Load() != nil {
 				return nil
 			}
-			needed, err := o.check(ctx, q, due[q])
+			needed, err := o.check(ctx, q, x)
 			if needed {
-				err = start(due[q])
+				err = start(x)
 			}
 			if err != nil {
 				failed.CompareAndSwap(nil, new(fmt.Errorf("commit of queue %s: %w", q.key, err)))

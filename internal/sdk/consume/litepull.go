@@ -20,7 +20,7 @@ type PollTopic struct {
 // NewLitePull makes a polled consumer whose group divides the queues. It does no I/O and starts nothing.
 func NewLitePull(cfg PollConfig, topics []PollTopic, strategy rebalance.Strategy) (*PollConsumer, error) {
 	l := newPollConsumer(cfg, role{strategy: strategy.Name()})
-	l.ownership = newBalanced(l.core, strategy)
+	l.ownership = &balanced{c: l.core, strategy: strategy}
 	l.useLeases(lease.Claim)
 	l.openCore = func(ctx context.Context) error {
 		if err := l.findTopics(ctx); err != nil {

@@ -42,7 +42,7 @@ func (c *HandlerConsumer) divideQueues(strategy rebalance.Strategy) ownership {
 	} else {
 		c.useLeases(lease.Claim)
 	}
-	return newBalanced(c.core, strategy)
+	return &balanced{c: c.core, strategy: strategy}
 }
 
 // pullRetries makes the consumer read the group's retry topic. The caller holds tuning.

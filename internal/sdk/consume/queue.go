@@ -194,7 +194,7 @@ func (q *queue) open(attempt context.Context, start offset.Start) {
 	q.cursor = q.newCursorLocked(next)
 	q.cursor.commits.NoteStart(start, q.topic.commitAddr(q.host()))
 	q.cursor.inherited = !start.Chosen && next > 0
-	q.cursor.listRead.Store(start.Chosen) // No owner has come before.
+	q.cursor.listRead.Store(start.Chosen) // A group without an offset has no list.
 }
 
 // begin lets the cursor deliver and returns it, unless the lock or the attempt has ended meanwhile.

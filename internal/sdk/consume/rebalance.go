@@ -35,10 +35,9 @@ var rebalanceRetry = retry.Policy{Min: time.Second, Max: 5 * time.Second}
 // of all topics before it acquires any, because other members wait for them. A topic that
 // fails does not hold up the others. again is when to look again, 0 for as usual.
 //
-// All topics make their requests together, so their number does not add round trips.
+// All topics make their requests together. Their number only adds round trips beyond parallelRequests queues at a broker.
 func (c *core) rebalance(ctx context.Context) (again time.Duration, err error) {
 	c.rebalancer.members = c.cfg.Runtime.QueryMembers(c.Group())
-	c.rebalancer.elsewhere = run.OnceValue(func() []string { return c.membersElsewhere(ctx) })
 	topics := c.topics.all()
 	assignments := make([]func() (*assignment, error), len(topics))
 	for i, t := range topics {

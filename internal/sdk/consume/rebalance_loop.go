@@ -19,18 +19,16 @@ import (
 // A consumer is ready after a complete rebalance that began when it had all of its topics and
 // queues. ready is closed then, and replaced when the application adds more.
 type rebalancer struct {
-	kick     chan struct{} // one slot
-	rejected chan error    // one slot, see rejected.go
-
-	// What a rebalance asks once for all topics. The loop replaces them before each.
-	members   *client.MemberQuery
-	elsewhere func() []string // see [core.membersElsewhere]
+	kick     chan struct{}       // one slot
+	rejected chan error          // one slot, see rejected.go
+	members  *client.MemberQuery // of the current rebalance; the loop replaces it before each
 
 	mu     sync.Mutex // guards all below
 	last   time.Time  // when the last complete rebalance ended
 	failed error      // why there was none since
 	ready  chan struct{}
 	added  bool // topics or queues were added since the last rebalance began
+	putOff bool // the current rebalance has left queues to the next
 }
 
 // rebalanceSoon wakes the loop. It never blocks.
@@ -116,7 +114,7 @@ func (r *rebalancer) noteResult(err error) {
 	case <-r.rejected: // nobody has asked for it
 	default:
 	}
-	if !r.added && !run.IsClosed(r.ready) {
+	if !r.added && !r.putOff && !run.IsClosed(r.ready) {
 		close(r.ready)
 	}
 }
@@ -147,11 +145,19 @@ func (r *rebalancer) noteAdded() {
 	run.Kick(r.kick)
 }
 
+// notePutOff is called by a rebalance that leaves queues to the next, although nothing has failed.
+func (r *rebalancer) notePutOff() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.putOff = true
+	run.Kick(r.kick)
+}
+
 // takeAdded reports whether something was added since the last call. A rebalance must follow.
 func (r *rebalancer) takeAdded() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	added := r.added
-	r.added = false
+	r.added, r.putOff = false, false
 	return added
 }

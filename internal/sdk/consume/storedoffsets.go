@@ -54,10 +54,12 @@ func (s *storedOffsets) load(ctx context.Context, topics []gained) (map[rocketmq
 	defer s.turn.Release()
 	start := s.c.cfg.Start.String()
 	var queues, keys []rocketmq.Queue
+	var of []*topic
 	for _, g := range topics {
 		for _, q := range g.queues {
 			queues = append(queues, q)
 			keys = append(keys, g.t.storeKey(q))
+			of = append(of, g.t)
 		}
 	}
 	var all map[rocketmq.Queue]int64
@@ -79,7 +81,7 @@ func (s *storedOffsets) load(ctx context.Context, topics []gained) (map[rocketmq
 		off, ok := all[key]
 		if ok && off < 0 {
 			s.c.log.Error("the stored offset is negative, starting at the start position", "queue", q, "offset", off, "start", start)
-			ok, s.damaged = false, true
+			ok, of[i].division.damaged = false, true
 		}
 		if ok {
 			known[q], s.saved[key] = off, off

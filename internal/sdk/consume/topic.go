@@ -62,6 +62,7 @@ type division struct {
 	rounds   int // that are over
 	unlisted int // in a row that did not list this member
 	members  memberList
+	damaged  bool             // its offset store has returned a negative offset, so a missing one means nothing
 	checked  *client.Route    // by warnUnreadable
 	hidden   []rocketmq.Queue // what it has found there
 }

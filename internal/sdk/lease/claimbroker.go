@@ -21,8 +21,9 @@ const (
 	claimPause = 10 * time.Millisecond
 	// claimsPerRequest keeps the requests of large groups small.
 	claimsPerRequest = 1000
-	// parallelRequests is how many requests of one kind a pass makes at a time.
-	parallelRequests = 16
+	// parallelRequests is how many requests of one kind a pass makes at a time. Apache's brokers have 16 threads for
+	// them and for requests about offsets, which all members share.
+	parallelRequests = 4
 )
 
 var claimRetry = retry.Policy{Min: 200 * time.Millisecond, Max: lockEvery}
@@ -219,12 +220,24 @@ func (b *claimBroker) pass(ctx context.Context) error {
 		b.keeper.mu.Unlock()
 	}
 	finish(others, held, err)
-	b.keeper.mu.Lock()
-	defer b.keeper.mu.Unlock()
-	for _, q := range free { // The next pass unlocks them. A member that needs one of them earlier does that itself.
-		b.noteChangeLocked(claimKey{q, claimTester})
-	}
+	b.endTests(ctx, free)
 	return cmp.Or(err, urgentErr)
+}
+
+// endTests leaves the locks that tests have got to the next pass, if there is one. A member that needs one of them
+// earlier unlocks it.
+func (b *claimBroker) endTests(ctx context.Context, locked []wire.MessageQueue) {
+	b.keeper.mu.Lock()
+	closed := b.keeper.closed
+	if !closed {
+		for _, q := range locked {
+			b.noteChangeLocked(claimKey{q, claimTester})
+		}
+	}
+	b.keeper.mu.Unlock()
+	if closed {
+		_ = b.unlock(ctx, claimTester, locked) // Otherwise they expire.
+	}
 }
 
 func queuesOf(tests []*claimTest) (queues []wire.MessageQueue) {

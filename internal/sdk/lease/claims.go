@@ -342,8 +342,8 @@ func (k *claims) Join(t *Topic, queues []rocketmq.Queue) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before, known := k.joined[t]
-	if !known && k.Runtime.HasFixedID() {
-		k.sweepLocked(t, queues, self) // A process that was killed may have had the same id.
+	if !known && !k.Runtime.IDIsUnused() {
+		k.sweepLocked(t, queues, self) // An earlier consumer may have had the same client id.
 	}
 	for _, member := range toSweep(self, before.others, now.others) {
 		k.sweepLocked(t, queues, member)

@@ -262,17 +262,25 @@ func (c *receiver) startSinceByPulls(ctx context.Context, at broker, id int32) e
 	return nil
 }
 
-// commitFirst commits an offset unless another member has been faster. One call for a target goes ahead of the
-// others, because Apache's brokers can lose one of a group's first commits in a topic if they handle several at once.
+// commitFirst commits an offset unless another member has been faster. Calls for a target take turns until one has
+// succeeded, because Apache's brokers can lose one of a group's first commits in a topic if they handle several at once.
 func (c *receiver) commitFirst(ctx context.Context, at broker, id int32, start int64) error {
-	commit := run.OnceValue(func() error {
-		if stored, err := c.committed(ctx, at, at.topic.wireName, id); stored != offset.None || err != nil {
-			return err
-		}
-		return c.queue(at, id).Commit(ctx, start)
-	})
-	_ = at.firstCommit.Do(ctx, commit) // The error may belong to another queue.
-	return commit()
+	if err := at.firstCommit.TakeContext(ctx); err != nil {
+		return err
+	}
+	if at.hasOffset.Load() {
+		at.firstCommit.Release()
+	} else {
+		defer at.firstCommit.Release()
+	}
+	stored, err := c.committed(ctx, at, at.topic.wireName, id)
+	if err == nil && stored == offset.None {
+		err = c.queue(at, id).Commit(ctx, start)
+	}
+	if err == nil {
+		at.hasOffset.Store(true)
+	}
+	return err
 }
 
 // awaitOffsets waits a moment for missing offsets, because another member may be starting the group.

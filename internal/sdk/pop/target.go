@@ -43,8 +43,10 @@ type target struct {
 	clockKnown atomic.Bool  // only for lite topics
 
 	// searching is the queue in which a search with pulls has begun and not finished. Only the running start uses it.
-	searching   *int32
-	firstCommit run.Once // see [receiver.commitFirst]
+	searching *int32
+
+	firstCommit run.Turn    // see [receiver.commitFirst]
+	hasOffset   atomic.Bool // the broker has an offset of the group in the topic
 
 	// Guarded by receiver.mu.
 	addr     string
@@ -142,7 +144,7 @@ func (t *topic) setRoute(route *client.Route, late bool) {
 			t.targets[n-1].queues = append(t.targets[n-1].queues, q.ID)
 			continue
 		}
-		x := &target{topic: t, broker: q.Broker, late: late}
+		x := &target{topic: t, broker: q.Broker, late: late, firstCommit: run.NewTurn()}
 		for _, old := range previous {
 			if old.broker == q.Broker {
 				x = old
