@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -28,17 +29,18 @@ func TestOrderedReadsTheOffsetAgainIfTheLockWasLost(t *testing.T) {
 		var o sequence
 		c := start(t, newOrdered(t, b.client(), subscribeT(o.handle)))
 		time.Sleep(3 * time.Second)
-		var slow atomic.Bool
-		slow.Store(true)
 		asked := make(chan struct{})
+		firstAsked := sync.OnceValue(func() time.Time {
+			close(asked)
+			return time.Now()
+		})
 		b.on(wire.ReqQueryConsumerOffset, func(r *remoting.Request) bool {
-			if slow.CompareAndSwap(true, false) {
-				close(asked)
-				later := r.Replier()
-				time.AfterFunc(2*time.Second, func() { later.Reply(wire.RespSuccess, "", &wire.OffsetResponse{Offset: 2}, nil) })
-				return true
+			if !time.Now().Equal(firstAsked()) { // The member makes two queries at once.
+				return false
 			}
-			return false
+			later := r.Replier()
+			time.AfterFunc(2*time.Second, func() { later.Reply(wire.RespSuccess, "", &wire.OffsetResponse{Offset: 2}, nil) })
+			return true
 		})
 		b.setLockOwner("T", 0, "")
 		<-asked

@@ -232,8 +232,10 @@ func TestResetWhileReadingAheadBehindTheProxy(t *testing.T) {
 			return nil
 		})))
 		<-ahead
-		direct := f.Client(t, rocketmq.WithNameServers(f.Addr("namesrv-0")))
-		_, err := admin.New(direct).ResetOffset(t.Context(), "G", "T", rocketmq.AtOffset(100))
+		direct, err := rocketmq.NewClient(rocketmq.WithNameServers(f.Addr("namesrv-0")), rocketmq.WithDialer(f.Dial))
+		require.NoError(t, err)
+		defer direct.Close(t.Context())
+		_, err = admin.New(direct).ResetOffset(t.Context(), "G", "T", rocketmq.AtOffset(100))
 		require.NoError(t, err)
 		<-last
 		require.EqualValues(t, 2, firsts.Load())

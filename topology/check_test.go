@@ -173,7 +173,9 @@ func TestCreateAtABrokerThatHasJustStarted(t *testing.T) {
 func TestCreateStartsAGroupForGRPC(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := testbroker.New(t, testbroker.Virtual(), testbroker.Proxy(), testbroker.Topic("orders", 2), testbroker.Topic("audit", 1))
-		operator := cluster.Client(t, rocketmq.WithNameServers(cluster.Addr("namesrv-0")))
+		operator, err := rocketmq.NewClient(rocketmq.WithNameServers(cluster.Addr("namesrv-0")), rocketmq.WithDialer(cluster.Dial))
+		require.NoError(t, err)
+		defer operator.Close(t.Context())
 		for range 10 {
 			_, err := admin.New(operator).Send(t.Context(), &rocketmq.Message{Topic: "orders", Body: []byte("old")})
 			require.NoError(t, err)
