@@ -231,8 +231,8 @@ func (c Codec) flag() int32 {
 
 // WithCompression sets the format in which large bodies are compressed: [ZLIB] by
 // default, [NoCompression] to turn compression off. A body is sent as it is if compression would not
-// make it smaller, or if samples of it look random, like those of compressed or encrypted data. So are bodies
-// that share a request through [Producer.SendBatch] or [WithLinger]. The message itself is not changed.
+// make it smaller, or if samples suggest that it is already compressed or encrypted. Bodies that share a request
+// through [Producer.SendBatch] or [WithLinger] are not compressed either. The message itself is not changed.
 func WithCompression(codec Codec) Option { return func(c *config) { c.codec = codec } }
 
 // WithCompressionLevel sets the compression level: from 1 to 9 for ZLIB (5 by default),

@@ -99,8 +99,8 @@ func awaitRetryTopic(t *topic) *assignment {
 	return &assignment{again: time.Second << t.division.rounds}
 }
 
-// membersElsewhere asks other brokers of a route for the members, see [memberList.expect]. If it has only one, those of
-// another topic stand in.
+// membersElsewhere asks other brokers of a route for the members, see [memberList.expect]. If the route has
+// only one broker, it uses the route of another topic.
 func (b *balanced) membersElsewhere(ctx context.Context, route *client.Route) []string {
 	for _, t := range b.c.topics.all() {
 		if len(route.Brokers) > 1 {

@@ -60,7 +60,7 @@ type Topic struct {
 	Route    func() *client.Route // returns the latest one, or nil
 	Others   func() []string      // returns the other members of the group, as of the last rebalance
 
-	claims map[*claim]bool // its part of those of the keeper, whose lock guards it
+	claims map[*claim]bool // of the topic's queues; the keeper's lock guards the map
 }
 
 // host returns the name of the broker that has a queue.
