@@ -260,15 +260,14 @@ func TestStoredOffset(t *testing.T) {
 			b.put("T", 0, fmt.Sprint(i))
 		}
 		b.setOffset(0, 8)
-		var refusals atomic.Int32
+		began := time.Now()
 		b.on(wire.ReqQueryConsumerOffset, func(r *remoting.Request) bool {
-			if refusals.Add(1) > 3 {
+			if time.Since(began) >= time.Second {
 				return false
 			}
 			r.Reply(wire.RespSystemError, "busy", nil, nil)
 			return true
 		})
-		began := time.Now()
 		var got received
 		p := start(t, newPush(t, b.client(), earliest, subscribeT(got.handle)))
 		synctest.Wait()
