@@ -242,6 +242,7 @@ func (p *puller) accept(page *cache.Page, charge int64, h *wire.PullResponse, ne
 	if next <= h.MinOffset {
 		p.markedAt = next // There is no earlier message to mark.
 	}
+	q.answeredAt = now
 	wanted := page != nil && len(page.Views) > 0 && p.pulling.Err() == nil
 	q.mu.Lock()
 	s.answeredAt, s.err, s.failures, s.deleted = now, nil, 0, false

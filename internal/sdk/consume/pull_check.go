@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"cmp"
 	"errors"
 	"time"
 
@@ -61,7 +60,7 @@ func (p *puller) checkMark() error {
 	if err == nil && replaced == offset.None && readsMark {
 		var committed offset.Mark
 		if committed, err = queue.Mark(p.ctx); committed > q.mark {
-			q.mark = committed
+			q.noteMark(committed)
 			replaced, err = queue.Replaced(p.ctx, committed, p.Next())
 		}
 	}
@@ -80,10 +79,13 @@ const (
 	topicCheckEvery = 10 * time.Second
 )
 
+// wasQuiet reports whether the topic could have been replaced since the last response.
+func (q *queue) wasQuiet() bool { return time.Since(q.answeredAt) >= quietPull }
+
 // checkTopicAfterPause makes a check of the topic due after a pull that was held, or sent after a pause. A consumer that keeps an order needs the
 // result before it gets the messages. For others, that would add a round trip to the latency of a quiet queue.
 func (p *puller) checkTopicAfterPause(a *answer) error {
-	if time.Since(cmp.Or(p.status.answeredAt, p.made)) >= quietPull {
+	if p.q.wasQuiet() {
 		p.q.anchorDue = time.Time{}
 	}
 	keepsOrder := p.q.ordered() || p.polled != nil
@@ -96,10 +98,7 @@ func (p *puller) checkTopicAfterPause(a *answer) error {
 // checkTopic goes back if the topic was created again.
 func (p *puller) checkTopic() error {
 	q := p.q
-	if q.anchor == 0 {
-		q.anchor, q.anchorDue = q.mark, time.Now().Add(topicCheckEvery)
-	}
-	if time.Now().Before(q.anchorDue) || p.status.replica || q.topic.static() {
+	if q.anchor == 0 || time.Now().Before(q.anchorDue) || p.status.replica || q.topic.static() {
 		return nil
 	}
 	replaced, failed := q.topic.start.Recreated(p.ctx, p.place(), q.anchor, p.Next())
@@ -129,11 +128,11 @@ func (p *puller) holdTail(h *wire.PullResponse, from, next int64) int64 {
 	return from
 }
 
-// passTail marks a held tail, and continues after it. After a new connection, it is pulled again.
+// passTail marks a held tail, and continues after it. After a new connection or a pause, it is pulled again.
 func (p *puller) passTail() error {
 	held := p.tail
 	p.tail = tail{}
-	if held.conn != p.status.conn || held.end <= p.Next() {
+	if held.conn != p.status.conn || held.end <= p.Next() || p.q.wasQuiet() {
 		return p.markPosition(p.Next())
 	}
 	if err := p.markPosition(held.end); err != nil {
@@ -214,6 +213,14 @@ func (p *puller) goBack(replaced int64) error {
 	return errInterrupted
 }
 
+// noteMark replaces the mark. The first one is also the anchor, because a later one may belong to a new topic already.
+func (q *queue) noteMark(mark offset.Mark) {
+	q.mark = mark
+	if q.anchor == 0 {
+		q.anchor, q.anchorDue = mark, time.Now().Add(topicCheckEvery)
+	}
+}
+
 // forgetMarks is called when the marked messages are known to be gone.
 func (q *queue) forgetMarks() { q.mark, q.anchor = 0, 0 }
 
@@ -225,7 +232,7 @@ func (p *puller) setMark(mark offset.Mark) {
 	if mark == 0 {
 		return
 	}
-	p.q.mark = mark
+	p.q.noteMark(mark)
 	if p.commitsMarks() {
 		p.commits.SetMark(mark)
 	}

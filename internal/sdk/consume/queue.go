@@ -52,6 +52,7 @@ type queue struct {
 	markCheckedOn *remoting.Conn // nil if it has to be checked
 	anchor        offset.Mark    // the mark when the topic was last known to be the same one
 	anchorDue     time.Time      // when to check that again
+	answeredAt    time.Time      // of the last successful pull; at first, when the queue was acquired
 
 	mu     sync.Mutex // guards all below, and parts of its cursors
 	cursor *cursor    // nil while its offset is not known, or may still change
@@ -75,7 +76,7 @@ type queue struct {
 func (c *core) newQueue(t *topic, key rocketmq.Queue) *queue {
 	q := &queue{c: c, topic: t, key: key, storing: run.NewGate(), wake: make(chan struct{}, 1)}
 	q.released, q.wanted = make(chan struct{}), make(chan struct{}, 1)
-	q.list.turn = run.NewTurn()
+	q.list.turn, q.answeredAt = run.NewTurn(), time.Now()
 	q.attempt, q.endAttempt = context.WithCancel(c.handlers)
 	q.lease = c.leases.New(lease.Queue{Topic: &t.leases, Key: key, Pulling: q.isPulling, OnLost: q.leaseLost})
 	return q
