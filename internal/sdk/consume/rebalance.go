@@ -107,15 +107,19 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 		want[q] = true
 	}
 	var lost []rocketmq.Queue
+	var revoked []*entry
 	for _, s := range c.sourcesOf(t) {
 		if e := s.entryOf(); !want[e.key] && c.revoke(s) {
-			lost = append(lost, e.key)
+			lost, revoked = append(lost, e.key), append(revoked, e)
 			if q, ok := s.(*queue); ok {
 				q.warnRemoved()
 			}
 		}
 	}
 	c.table.mu.Lock()
+	for _, e := range revoked {
+		e.yielded = true
+	}
 	var news []rocketmq.Queue // not reported yet
 	var pending map[rocketmq.Queue]bool
 	for _, key := range wanted {
@@ -125,6 +129,7 @@ func (c *core) apply(t *topic, wanted []rocketmq.Queue) (gained []rocketmq.Queue
 		case s.entryOf().stage != releasing:
 			continue
 		default: // It is taken back, or acquired again when it has been released.
+			s.entryOf().yielded = false
 			if q, ok := s.(*queue); ok {
 				run.Kick(q.wanted)
 			}

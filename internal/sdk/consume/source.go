@@ -64,6 +64,7 @@ type entry struct {
 	topic   *topic
 	key     rocketmq.Queue // with the public topic name
 	stage   stage          // table.mu guards it
+	yielded bool           // a rebalance has revoked it, and none has wanted it since; table.mu guards it
 	probing atomic.Bool    // a probe is due or on its way, see resets.go
 	watched watched
 	src     *pop.Source // nil unless it is a [poppedTopic]
@@ -185,7 +186,12 @@ func (c *core) revoke(s source) bool {
 // released is called by a revoked source when its next owner can have it.
 func (c *core) released(s source) {
 	c.table.remove(s)
-	c.rebalanceSoon() // it may have been assigned to this member again
+	c.table.mu.Lock()
+	yielded := s.entryOf().yielded
+	c.table.mu.Unlock()
+	if !yielded { // A rebalance for each of many queues would slow the loop down when the group changes next.
+		c.rebalanceSoon()
+	}
 }
 
 // stopAll keeps the consumer from getting further sources and stops those that it has. It returns
