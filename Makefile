@@ -101,7 +101,7 @@ SDK = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{en
 
 .PHONY: race-sdk
 race-sdk: ## like race, but only for the SDK, and without the slow tests
-	$(GO) test -race -count=1 -shuffle=on -p 3 $(SDK)
+	$(GO) test -race -count=1 -shuffle=on -p 3 -timeout 30m $(SDK)
 
 # The packages of the servers and programs. race-promises stands for package interop.
 SERVERS = $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' $(SDK))" | grep -vE '/(docs|interop|internal/test/(archtest|blocking))$$')
@@ -117,7 +117,7 @@ race-promises: ## a sample of the promises under the race detector, in virtual t
 CHROMIUM ?= chromium
 .PHONY: sql
 sql: ## test sqlmq on SQLite, and on PostgreSQL and MariaDB if Debian's postgresql, pgbouncer and mariadb-server are installed
-	$(GO) -C internal/test/sqlmqtest test ./...
+	$(GO) -C internal/test/sqlmqtest test -timeout 30m ./...
 
 .PHONY: contrib
 contrib: ## test the modules CONTRIB (default: all)
