@@ -29,22 +29,19 @@ func (a *Client) StartGroup(ctx context.Context, group, topic string) error {
 	if err != nil {
 		return err
 	}
-	_, err = onMasters(ctx, rt, "starting group "+group+" in topic "+topic, brokersOf(route), func(ctx context.Context, broker, addr string) ([]struct{}, error) {
+	_, err = onMasters(ctx, rt, "starting group "+group+" in topic "+topic, brokersOf(route), func(ctx context.Context, broker, addr string) ([]client.Queue, error) {
 		hosted := slices.DeleteFunc(slices.Clone(route.Readable), func(q client.Queue) bool { return route.Host(q.Broker, q.ID) != broker })
-		start := func(ctx context.Context, q client.Queue) ([]struct{}, error) {
+		return collectCommits(ctx, hosted, func(ctx context.Context, q client.Queue) ([]client.Queue, error) {
 			queue := queueAt(rt, client.Place{Addr: addr, Broker: broker, Group: rt.Wrap(group), Topic: route.Topic, ID: q.ID})
 			first, err := queue.Position(ctx, rocketmq.Earliest())
+			if err == nil {
+				err = startQueue(ctx, queue, first)
+			}
 			if err != nil {
 				return nil, err
 			}
-			return nil, startQueue(ctx, queue, first)
-		}
-		// Apache's brokers can lose one of a group's first commits in a topic if they handle several at once.
-		ahead := min(len(hosted), 1)
-		if _, err := collect(ctx, hosted[:ahead], start); err != nil {
-			return nil, err
-		}
-		return collect(ctx, hosted[ahead:], start)
+			return []client.Queue{q}, nil
+		})
 	})
 	return err
 }
@@ -88,12 +85,16 @@ func startedGroups(ctx context.Context, rt *client.Runtime, addr, topic string, 
 
 // commitZeros gives groups the offset 0 in those queues from first to before end in which they have none.
 func commitZeros(ctx context.Context, rt *client.Runtime, addr, topic string, groups []string, first, end int32) error {
+	var ids []int32
+	for id := first; id < end; id++ {
+		ids = append(ids, id)
+	}
 	_, err := collectAll(ctx, groups, func(ctx context.Context, group string) ([]string, error) {
-		for id := first; id < end; id++ {
-			queue := queueAt(rt, client.Place{Addr: addr, Group: group, Topic: topic, ID: id})
-			if err := startQueue(ctx, queue, 0); err != nil {
-				return nil, fmt.Errorf("group %s: %w", group, err)
-			}
+		_, err := collectCommits(ctx, ids, func(ctx context.Context, id int32) ([]int32, error) {
+			return []int32{id}, startQueue(ctx, queueAt(rt, client.Place{Addr: addr, Group: group, Topic: topic, ID: id}), 0)
+		})
+		if err != nil {
+			return nil, fmt.Errorf("group %s: %w", group, err)
 		}
 		return nil, nil
 	})

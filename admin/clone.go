@@ -56,22 +56,11 @@ func (a *Client) CloneOffset(ctx context.Context, from, to, topic string) ([]Que
 		if err := a.refuseLite(ctx, s.rt, addr, from, liteOffsets); err != nil {
 			return err
 		}
-		clone := func(ctx context.Context, id int32) ([]QueueOffset, error) {
+		done, err := collectCommits(ctx, ids, func(ctx context.Context, id int32) ([]QueueOffset, error) {
 			return cloneQueue(ctx, *s, from, broker, addr, id)
-		}
-		// Apache's brokers can lose concurrent first offsets of a group, so the first queue is cloned
-		// alone. The rest are cloned in parallel, which saves writes to disk.
-		for len(ids) > 0 {
-			n := len(ids)
-			if len(s.done) == 0 {
-				n = 1
-			}
-			done, err := collect(ctx, ids[:n], clone)
-			if s.done, ids = append(s.done, done...), ids[n:]; err != nil {
-				return err
-			}
-		}
-		return nil
+		})
+		s.done = done
+		return err
 	})
 }
 

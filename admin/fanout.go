@@ -145,6 +145,22 @@ func collect[I, T any](ctx context.Context, items []I, f func(context.Context, I
 	return all, cmp.Or(errs...)
 }
 
+// collectCommits is collect for calls that commit offsets of a group in a topic. They run one at a time until one has
+// a result, because Apache's brokers can lose one of a group's first commits if they handle several at once.
+func collectCommits[I, T any](ctx context.Context, items []I, f func(context.Context, I) ([]T, error)) ([]T, error) {
+	for i, item := range items {
+		first, err := f(ctx, item)
+		if err != nil {
+			return first, err
+		}
+		if len(first) > 0 {
+			rest, err := collect(ctx, items[i+1:], f)
+			return append(first, rest...), err
+		}
+	}
+	return nil, nil
+}
+
 // merge combines what several brokers say about the same things, and sorts these by name.
 func merge[T any](parts []T, name func(*T) string, add func(sum, part *T)) []T {
 	sums := make(map[string]*T, len(parts))

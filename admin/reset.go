@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -124,7 +123,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 		s := &resetting{rt: rt, group: rt.Wrap(group), topic: r.Topic, public: rt.Unwrap(topic), route: r, rounds: rounds, dryRun: a.dryRun}
 		s.toldAll, s.toldNone = new(atomic.Bool), new(atomic.Bool)
 		attempt := func() error {
-			s.done, s.checkOffsets = nil, sync.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
+			s.done, s.checkOffsets = nil, run.OnceValue(func() error { return s.checkSetsOffsets(ctx, addr) })
 			return move(ctx, s, broker, addr, ids[broker])
 		}
 		err := attempt()
@@ -208,19 +207,31 @@ func (s *resetting) timestamp() int64 {
 
 // moveEach leaves the broker's other queues alone. Only a reset to an offset can do that.
 func (s *resetting) moveEach(ctx context.Context, broker, addr string, ids []int32) error {
-	to := s.to
-	for _, id := range ids {
-		s.to = to
+	done, err := collectCommits(ctx, ids, func(ctx context.Context, id int32) ([]QueueOffset, error) {
 		offset, err := s.target(ctx, broker, addr, id)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		s.to = rocketmq.AtOffset(offset)
-		if err := s.move(ctx, broker, addr, []int32{id}); err != nil {
-			return err
+		one := *s
+		one.to, one.done = rocketmq.AtOffset(offset), nil
+		err = one.move(ctx, broker, addr, []int32{id})
+		return one.done, err
+	})
+	s.done = append(s.done, done...)
+	return err
+}
+
+// eachQueue calls f for queues, several at a time, and notes the offsets that it returns.
+func (s *resetting) eachQueue(ctx context.Context, broker string, ids []int32, f func(ctx context.Context, id int32) (int64, error)) error {
+	done, err := collectCommits(ctx, ids, func(ctx context.Context, id int32) ([]QueueOffset, error) {
+		offset, err := f(ctx, id)
+		if err != nil {
+			return nil, fmt.Errorf("queue %d: %w", id, err)
 		}
-	}
-	return nil
+		return []QueueOffset{{s.queue(broker, id), offset}}, nil
+	})
+	s.done = append(s.done, done...)
+	return err
 }
 
 // move resets queues at a broker. Unless the position is an offset, ids must be all its queues.
@@ -248,24 +259,21 @@ func (s *resetting) move(ctx context.Context, broker, addr string, ids []int32) 
 	if s.to.Kind() != rocketmq.PositionOffset {
 		return s.moveByTime(ctx, broker, addr, ids)
 	}
-	for _, id := range ids {
-		q := wire.MessageQueue{Topic: s.topic, Broker: broker, QueueID: id}
+	err = s.eachQueue(ctx, broker, ids, func(ctx context.Context, id int32) (int64, error) {
 		// A broker that checkOffsets has misjudged treats this as a reset to the end without force.
 		table, err := s.ask(ctx, addr, &wire.ResetOffsetRequest{
 			Topic: s.topic, Group: s.group, Timestamp: -1, OneQueue: true, QueueID: id, Offset: s.to.Offset(),
 		})
-		if s.offline(ctx, addr, err) {
-			return s.commitOffline(ctx, broker, addr, ids)
-		}
-		if err == nil && table[q] != s.to.Offset() {
+		if err == nil && table[wire.MessageQueue{Topic: s.topic, Broker: broker, QueueID: id}] != s.to.Offset() {
 			err = errOnlyByTime
 		}
-		if err != nil {
-			return fmt.Errorf("queue %d: %w", id, err)
-		}
-		s.done = append(s.done, QueueOffset{s.queue(broker, id), s.to.Offset()})
+		return s.to.Offset(), err
+	})
+	if s.offline(ctx, addr, err) {
+		s.done = nil
+		return s.commitOffline(ctx, broker, addr, ids)
 	}
-	return nil
+	return err
 }
 
 // memberStart is how long a reset waits for members that are starting. They would miss its announcement.
@@ -347,14 +355,7 @@ func (s *resetting) reachesOneMember(ctx context.Context, addr string) bool {
 
 // plan finds the offsets that move would set.
 func (s *resetting) plan(ctx context.Context, broker, addr string, ids []int32) error {
-	for _, id := range ids {
-		off, err := s.target(ctx, broker, addr, id)
-		if err != nil {
-			return fmt.Errorf("queue %d: %w", id, err)
-		}
-		s.done = append(s.done, QueueOffset{s.queue(broker, id), off})
-	}
-	return nil
+	return s.eachQueue(ctx, broker, ids, func(ctx context.Context, id int32) (int64, error) { return s.target(ctx, broker, addr, id) })
 }
 
 // offline reports whether a reset failed because the group has no member online, which
@@ -391,17 +392,13 @@ func (s *resetting) ask(ctx context.Context, addr string, h *wire.ResetOffsetReq
 func (s *resetting) commitAll(ctx context.Context, broker, addr string, ids []int32) error {
 	// Brokers of 4.x accept offsets of an unknown group, but would not list it. A pull creates it.
 	_ = call(ctx, s.rt, addr, wire.ReqPullMessage, &wire.PullRequest{Group: []byte(s.group), Topic: []byte(s.topic), MaxMsgs: 1}, nil)
-	for _, id := range ids {
+	return s.eachQueue(ctx, broker, ids, func(ctx context.Context, id int32) (int64, error) {
 		off, err := s.target(ctx, broker, addr, id)
-		if err == nil {
-			err = commitAt(ctx, s.rt, addr, s.group, s.topic, id, off)
-		}
 		if err != nil {
-			return fmt.Errorf("queue %d: %w", id, err)
+			return 0, err
 		}
-		s.done = append(s.done, QueueOffset{s.queue(broker, id), off})
-	}
-	return nil
+		return off, commitAt(ctx, s.rt, addr, s.group, s.topic, id, off)
+	})
 }
 
 // target returns the offset of the position in a queue.
