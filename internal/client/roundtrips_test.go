@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -204,4 +206,80 @@ func TestQueuesBehindASlowListenerStartWhereTheGroupIs(t *testing.T) {
 		require.Len(e, e.handled, len(e.topics)*farQueues)
 		require.NoError(e, first.Close(e.Context()))
 	})
+}
+
+func TestStartOutlastsRoutesThatComeLate(t *testing.T) {
+	withFarCluster(t, 4, func(e farCluster) {
+		e.cluster.On(testbroker.QueryRoute).Topic("T2").Times(1).Drop()
+		e.push()
+		e.awaitAll()
+	})
+}
+
+func TestSlowStartGivesWayToTheNextRebalance(t *testing.T) {
+	withFarCluster(t, 80, func(e farCluster) {
+		slow := e.cluster.On(testbroker.QueryOffset).Delay(2 * time.Second)
+		var assigned atomic.Int64
+		opts := []consumer.PushOption{consumer.OnRebalance(func(_ context.Context, event consumer.Rebalance) {
+			if event.Kind == consumer.Assigned {
+				assigned.Add(int64(len(event.Queues)))
+			}
+		})}
+		for _, topic := range e.topics {
+			opts = append(opts, consumer.Subscribe(topic, selector.All(), consumer.Each(e.handle)))
+		}
+		first, err := consumer.NewPush(e.client(), "G", opts...)
+		require.NoError(e, err)
+		ended := make(chan error)
+		go func() { ended <- first.Run(e.Context()) }()
+		time.Sleep(time.Second)
+		e.push()
+		slow.Remove()
+		require.NoError(e, first.Ready(e.Context()))
+		require.Less(e, int(assigned.Load()), len(e.topics)*farQueues, "the last topics are shared before they start")
+		require.NoError(e, first.Close(e.Context()))
+		require.NoError(e, <-ended)
+	})
+}
+
+func TestUnlockThatTimesOutIsRepeated(t *testing.T) {
+	withFarCluster(t, 1, func(e farCluster) {
+		e.ordered()
+		e.awaitAll()
+		e.cluster.On(testbroker.UnlockQueues).Times(farQueues / 2).Drop()
+		began := time.Now()
+		e.ordered()
+		e.fill()
+		e.awaitAll()
+		require.Less(e, time.Since(began), 20*time.Second, "the locks expire after a minute")
+	})
+}
+
+func TestQueuesAddNoRoundTripsToAnOperator(t *testing.T) {
+	count := func(queues int) map[string]int {
+		took := make(map[string]int)
+		withFarCluster(t, 1, func(e farCluster) {
+			ctx, a := e.Context(), admin.New(e.client())
+			require.NoError(e, e.push().Close(ctx))
+			took["add queues"] = roundTrips(func() {
+				require.NoError(e, a.UpdateTopic(ctx, "T0", admin.TopicChange{ReadQueues: queues, WriteQueues: queues}))
+			})
+			var chosen []rocketmq.Queue
+			for id := range queues {
+				chosen = append(chosen, rocketmq.Queue{ID: id})
+			}
+			for name, only := range map[string][]rocketmq.Queue{"reset": nil, "reset chosen queues": chosen} {
+				took[name] = roundTrips(func() {
+					moved, err := a.ResetOffset(ctx, "G", "T0", rocketmq.AtOffset(0), only...)
+					require.NoError(e, err)
+					require.Len(e, moved, queues)
+				})
+			}
+		})
+		return took
+	}
+	few, many := count(10), count(16)
+	for step := range few {
+		require.LessOrEqual(t, many[step], few[step]+1, step)
+	}
 }

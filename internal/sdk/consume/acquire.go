@@ -11,9 +11,9 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
 
-// listenerWait is how long prepared queues may wait while the listener is busy with others. After that the group may have
+// staleAfter is how long gained queues may wait for their turn, at a slow broker or listener. After that the group may have
 // changed, and their offsets may have moved, so the next rebalance begins again with them.
-const listenerWait = time.Second
+const staleAfter = time.Second
 
 // gained is what a rebalance has added of one topic.
 type gained struct {
@@ -61,8 +61,14 @@ func (c *core) acquireEach(ctx context.Context, all []gained, prepare func(conte
 
 func (c *core) acquireBatch(ctx context.Context, b batch, prepare func(context.Context, newcomer) error) error {
 	weight := int64(min(len(b.queues), parallelRequests))
+	began := time.Now()
 	if b.room.Acquire(ctx, weight) != nil {
 		return nil // The end of ctx is reported once.
+	}
+	if time.Since(began) > staleAfter && c.rebalancer.isDue() {
+		b.room.Release(weight)
+		c.rebalancer.notePutOff()
+		return nil
 	}
 	all := make([]*queue, len(b.queues))
 	for i, key := range b.queues {
@@ -101,12 +107,12 @@ func (c *core) acquireBatch(ctx context.Context, b batch, prepare func(context.C
 	return errors.Join(errs...)
 }
 
-// startInTurn is [core.startAll], but also returns the queues if they do not get their turn within listenerWait.
+// startInTurn is [core.startAll], but also returns the queues if they do not get their turn within staleAfter.
 func (c *core) startInTurn(ctx context.Context, turn run.Turn, fresh []*queue) (refused []*queue) {
 	if c.listener.f == nil || len(fresh) == 0 {
 		return c.startAll(ctx, fresh)
 	}
-	waiting, cancel := context.WithTimeout(ctx, listenerWait)
+	waiting, cancel := context.WithTimeout(ctx, staleAfter)
 	defer cancel()
 	if turn.TakeContext(waiting) == nil {
 		defer turn.Release()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -114,16 +115,25 @@ func (c *core) useLeases(kind lease.Kind) {
 // findTopics waits until the topics have routes, and asks brokers to check the filters.
 func (c *core) findTopics(ctx context.Context) error {
 	topics := c.topics.all()
-	open := func(ctx context.Context, t *topic) error {
+	for _, t := range topics {
 		t.start.Begin()
-		return t.open(ctx, c.cfg.Runtime.AwaitRoute, false)
 	}
+	open := func(ctx context.Context, t *topic) error { return t.open(ctx, c.cfg.Runtime.AwaitRoute, false) }
 	subscribed := len(topics)
 	if i := slices.IndexFunc(topics, func(t *topic) bool { return t.retry }); i >= 0 {
 		subscribed = i
 	}
-	if err := cmp.Or(run.EachLimited(ctx, parallelRequests, topics[:subscribed], open)...); err != nil {
-		return err
+	for missing := topics[:subscribed]; len(missing) > 0; {
+		var late []*topic
+		errs := run.EachLimited(ctx, parallelRequests, missing, open)
+		for i, err := range errs {
+			if errors.Is(err, rocketmq.ErrTimeout) && slices.Contains(errs, nil) {
+				late = append(late, missing[i]) // The server was busy with the other topics.
+			} else if err != nil {
+				return err
+			}
+		}
+		missing = late
 	}
 	// The retry topic may have to be created at the brokers of the others.
 	return cmp.Or(run.Each(ctx, topics[subscribed:], open)...)
@@ -247,7 +257,7 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 		})
 	})
 	giving.Go(func(ctx context.Context) {
-		otherErrs = run.Each(ctx, others, func(ctx context.Context, s closer) error { return s.close(ctx) })
+		otherErrs = firstErrors(run.Each(ctx, others, func(ctx context.Context, s closer) error { return s.close(ctx) }))
 	})
 	if c.leases.NeedsMembership() {
 		giving.Go(c.awaitReleases)
@@ -270,6 +280,16 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	giving.Wait()
 	c.leases.Close(ctx)
 	return errors.Join(slices.Concat(errs, otherErrs, []error{left})...)
+}
+
+// firstErrors shortens the errors of many topics, which mostly have one cause.
+func firstErrors(errs []error) []error {
+	const most = 3
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	if len(errs) <= most {
+		return errs
+	}
+	return append(errs[:most], fmt.Errorf("%d topics in all have failed to close", len(errs)))
 }
 
 // awaitReleases waits for the last commits of revoked queues. Their next owners begin when this member leaves the group.

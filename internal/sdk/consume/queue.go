@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -290,12 +291,27 @@ func (q *queue) release(ctx context.Context) {
 	if err == nil {
 		c.handOverFinished(last, self)
 	}
-	if err := c.leases.Release(last, q.host(), leasesOf(self)); err != nil {
+	if err := q.releaseLease(ctx, last); err != nil {
 		c.log.Warn("revoked queue not unlocked, its next owner waits until the lock expires", "queue", q.key, "err", err)
 	}
 	if err != nil {
 		c.log.Warn("offset of a revoked queue not committed, its messages are redelivered", "queue", q.key, "err", err)
 	}
+}
+
+// releaseLease makes its first attempt with last, which a busy broker may have used up for the commit. It tries again
+// after a timeout, because the next owner would wait for a minute.
+func (q *queue) releaseLease(ctx, last context.Context) error {
+	const retries = 3
+	self := []lease.Lease{q.lease}
+	err := q.c.leases.Release(last, q.host(), self)
+	for range retries {
+		if !errors.Is(err, context.DeadlineExceeded) || q.c.table.isClosing() {
+			break
+		}
+		err = q.c.leases.Release(ctx, q.host(), self)
+	}
+	return err
 }
 
 func leasesOf(qs []*queue) []lease.Lease {

@@ -34,6 +34,9 @@ type rebalancer struct {
 // rebalanceSoon wakes the loop. It never blocks.
 func (c *core) rebalanceSoon() { run.Kick(c.rebalancer.kick) }
 
+// isDue reports whether something has asked for another rebalance since the current one began.
+func (r *rebalancer) isDue() bool { return len(r.kick) > 0 }
+
 // rebalanceLoop divides the queues anew every 20 s, when members or routes change, and
 // soon after a failure.
 func (c *core) rebalanceLoop(ctx context.Context) {
