@@ -273,6 +273,11 @@ func WithMaxInFlightBytes(bytes int) Option { return func(c *config) { c.bytes =
 // Delayed messages, priorities, lite topics,
 // transactions, requests and replies always go alone. Behind Apache's proxy, different sharding keys share no request.
 //
+// Sends also wait while their broker is busy, as it can be with many topics. A broker is busy from 128 requests in flight,
+// or from 8 for each millisecond of the round trip if that is more. A batch that SendAsync begins with a message for any queue
+// then waits for at most 25 ms. So that such batches fill, round-robin sends 32 messages in a row to each queue of the topic,
+// until a second after the last such wait began.
+//
 // These rules hold for every batch, also of SendBatch and WithLinger:
 //
 //   - If the broker refuses a batch as invalid or too large, it is divided, so one message fails no other. If it

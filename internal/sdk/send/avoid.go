@@ -26,6 +26,9 @@ type broker struct {
 	fastest     atomic.Int64 // the shortest time of a successful attempt; 0 if there was none
 
 	origin atomic.Pointer[origin] // from its last answer
+
+	requests atomic.Int32 // in flight, for all its queues
+	backlog  backlog
 }
 
 // roundTrip returns how long an attempt takes if it waits nowhere.

@@ -2,9 +2,11 @@ package send
 
 import (
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/base/fifo"
 	"github.com/gorocketmq/rocketmq/internal/remoting"
 )
 
@@ -18,6 +20,14 @@ const (
 	crowd = 4
 	// maxWait is the longest that a send waits for an answer to another one.
 	maxWait = 5 * time.Millisecond
+	// maxBacklogWait replaces maxWait for asynchronous sends to any queue, if their broker has a long backlog.
+	maxBacklogWait = 25 * time.Millisecond
+	// busyQueues is the number of busy queues whose requests make their broker busy, too. That allows 8,000
+	// requests a second at any distance, about what Apache's broker handles on two cores.
+	busyQueues = 4
+	// minBrokerLimit is the least number of requests that makes a broker busy. A nearby broker needs that many
+	// to keep its threads at work, and to flush or replicate several messages at once.
+	minBrokerLimit = 128
 	// ownRequest is the number of records behind a key that are worth a request of their own.
 	ownRequest = 32
 )
@@ -26,7 +36,7 @@ const (
 // their keys, so no key is in two operations. Pipeline.mu guards the buffer and that operation.
 //
 // The operation leaves when it is full or its time is over. That of automatic records leaves earlier: as
-// soon as the dispatcher gets to it, or, while the queue has enough requests, when the next one is answered.
+// soon as the dispatcher gets to it. While the queue or its broker has enough requests, that takes a response.
 type buffer struct {
 	tb    *table
 	to    *queue                    // nil: any queue of tb
@@ -36,17 +46,46 @@ type buffer struct {
 
 // buffers is what concerns all buffers of a pipeline.
 type buffers struct {
-	dispatcher *workers[queue]
+	dispatcher *workers[broker]
 	lingering  map[*buffer]struct{} // those that are not empty; guarded by Pipeline.mu
 	held       atomic.Int64         // records in these
 	flushes    atomic.Uint32        // calls of flushLinger
 }
 
+// backlog lists the queues of one broker whose buffers are ready to leave, oldest first, so no topic starves.
+// It only grows while the broker is busy. Further requests would then wait at the broker, where they cannot
+// become batches. A queue stays listed if its buffer leaves for another reason.
+type backlog struct {
+	due    atomic.Bool  // the dispatcher has the broker
+	length atomic.Int32 // queues.Len(), for readers without the lock
+
+	mu     sync.Mutex // guards queues
+	queues fifo.Queue[*queue]
+}
+
+func (l *backlog) push(q *queue) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queues.Push(q)
+	l.length.Store(int32(l.queues.Len()))
+}
+
+// pop removes the oldest queue, and returns it or nil.
+func (l *backlog) pop() *queue {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := l.queues.Pop()
+	l.length.Store(int32(l.queues.Len()))
+	return q
+}
+
 // othersWillJoin reports whether so many sends are in progress that others will probably join one for q, or that it
-// would wait for its turn at a proxy anyway.
+// would wait at the broker or for its turn at a proxy anyway.
 func (p *Pipeline) othersWillJoin(q *queue) bool {
 	n := p.gate.Inside()
-	return n > crowd*int64(len(q.tb.refs)) || q.requests.Load() >= crowd+q.limit() || n > remoting.MaxTurns && q.tb.route.Proxied
+	crowded := n > crowd*int64(len(q.tb.refs)) || q.requests.Load() >= crowd+q.broker.queueLimit()
+	waitsAtProxy := n > remoting.MaxTurns && q.tb.route.Proxied
+	return crowded || waitsAtProxy || q.broker.busy()
 }
 
 // worthBatching reports whether the first attempt of a synchronous send should wait for others.
@@ -71,7 +110,7 @@ func (p *Pipeline) hold(b *buffer, r *record, now time.Time, mode remoting.Mode)
 		before, s = p.take(b), nil
 	}
 	if s == nil {
-		s = p.begin(b, lingers, now)
+		s = p.begin(b, r, now)
 	}
 	s.add(r, b)
 	// Flush waits for a record that began before it, and a synchronous send for those of its key.
@@ -90,14 +129,18 @@ func (p *Pipeline) hold(b *buffer, r *record, now time.Time, mode remoting.Mode)
 	return true
 }
 
-// begin puts an empty operation into b. Close does not need to wait for the timer, because it waits for
+// begin puts an empty operation for r into b. Close does not need to wait for the timer, because it waits for
 // the records. p.mu is held.
-func (p *Pipeline) begin(b *buffer, lingers bool, now time.Time) *operation {
+func (p *Pipeline) begin(b *buffer, r *record, now time.Time) *operation {
 	s, after := p.newOperation(now), maxWait
 	s.tb, s.to = b.tb, b.to
 	b.open.Store(s)
-	if lingers {
+	switch {
+	case r.way == lingering:
 		after, p.buffers.lingering[b] = p.cfg.Linger, struct{}{}
+	case r.async && p.anyQueue(r) && b.to.broker.busy(): // Neither a caller nor a key waits for r.
+		after = backlogWait(b.to.broker.backlog.length.Load(), r.deadline.Sub(now))
+		b.tb.topic.stickyUntil.Store(now.Add(stickyFor).UnixNano())
 	}
 	if b.timer == nil {
 		b.timer = time.AfterFunc(after, func() { p.drain(b, remoting.Later) })
@@ -105,6 +148,12 @@ func (p *Pipeline) begin(b *buffer, lingers bool, now time.Time) *operation {
 		b.timer.Reset(after)
 	}
 	return s
+}
+
+// backlogWait returns how long a buffer may wait behind some queues at a busy broker, if its first record
+// has the given time left. With maxWait alone, the timers of many topics would keep the broker overloaded.
+func backlogWait(ahead int32, left time.Duration) time.Duration {
+	return max(maxWait, min(time.Duration(ahead)*requestGap, maxBacklogWait, left/closeEnough))
 }
 
 // fill adds the records that wait behind a key, which may be nil. It returns false if the buffer is full
@@ -171,29 +220,54 @@ func (p *Pipeline) drain(b *buffer, mode remoting.Mode) {
 	s.start(mode)
 }
 
-// limit returns the number of requests from which sends wait.
-func (q *queue) limit() int32 { return 1 + int32(q.broker.roundTrip()/requestGap) }
+// queueLimit returns the number of requests for one queue of b from which sends to that queue wait.
+func (b *broker) queueLimit() int32 { return 1 + int32(b.roundTrip()/requestGap) }
+
+// busy reports whether b has so many requests that sends to all its queues wait.
+func (b *broker) busy() bool {
+	return b.requests.Load() >= max(minBrokerLimit, busyQueues*b.queueLimit())
+}
+
+// beginRequest counts a request for q until [Pipeline.endRequest].
+func (q *queue) beginRequest() {
+	q.requests.Add(1)
+	q.broker.requests.Add(1)
+}
 
 // endRequest is called when a request for a queue has ended. It does not block.
 func (p *Pipeline) endRequest(q *queue) {
 	q.requests.Add(-1)
+	q.broker.requests.Add(-1)
 	p.offer(q)
 }
 
-// offer passes a queue to the dispatcher, if records wait for it and it is not busy.
+// offer adds a queue to the backlog of its broker, if records wait for the queue and it is not busy.
 func (p *Pipeline) offer(q *queue) {
-	if q.waiting.open.Load() != nil && q.requests.Load() < q.limit() && !q.due.Swap(true) {
-		p.buffers.dispatcher.add(q)
+	b := q.broker
+	if q.waiting.open.Load() != nil && q.requests.Load() < b.queueLimit() && !q.due.Swap(true) {
+		b.backlog.push(q)
+	}
+	p.offerBroker(b)
+}
+
+// offerBroker passes a broker to the dispatcher, if it has a backlog and is not busy.
+func (p *Pipeline) offerBroker(b *broker) {
+	if b.backlog.length.Load() > 0 && !b.busy() && !b.backlog.due.Swap(true) {
+		p.buffers.dispatcher.add(b)
 	}
 }
 
-// dispatch sends the records that wait for a queue. It first lets the senders run that are ready
-// to, so that they can join.
-func (p *Pipeline) dispatch(q *queue) {
+// dispatch sends the records that wait for the oldest queue in the backlog of b. It first lets the senders
+// run that are ready to, so that they can join.
+func (p *Pipeline) dispatch(b *broker) {
 	runtime.Gosched()
-	p.drain(&q.waiting, remoting.Try)
-	q.due.Store(false)
-	p.offer(q)
+	if q := b.backlog.pop(); q != nil {
+		p.drain(&q.waiting, remoting.Try)
+		q.due.Store(false)
+		p.offer(q)
+	}
+	b.backlog.due.Store(false)
+	p.offerBroker(b)
 }
 
 // flushLinger sends the records that linger. Sends that have begun but not reached their buffer yet

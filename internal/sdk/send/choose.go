@@ -115,11 +115,28 @@ func (p *Pipeline) KnownBrokers(topic string) int {
 	return 0
 }
 
+const (
+	// stickyRun is the number of consecutive messages that a topic sends to one queue while it has a busy
+	// broker. It is the same for all queues. Staying until a batch leaves would give the slowest broker the most.
+	stickyRun = 32
+	// stickyFor is how long a topic does that after it has last found a broker busy.
+	stickyFor = time.Second
+)
+
+// nextTurn returns the counter for round-robin, and advances it.
+func (t *topic) nextTurn(now time.Time) uint32 {
+	turn := t.turn.Add(1) - 1
+	if now.UnixNano() < t.stickyUntil.Load() {
+		return turn / stickyRun
+	}
+	return turn
+}
+
 // roundRobin returns the index of the next queue in turn. It prefers brokers that respond, then those
 // that are not avoided, and among these the ones with the fewest failures in this send. Brokers
 // whose rejection was final come last.
 func (p *Pipeline) roundRobin(tb *table, r *record, from []*queue, failed history, now time.Time) int {
-	start := int((tb.topic.turn.Add(1) - 1) % uint32(len(from)))
+	start := int(tb.topic.nextTurn(now) % uint32(len(from)))
 	i, ok := leastFailed(from, start, failed, func(q *queue) bool { return r.mayMoveTo(q) && q.broker.usable(now, p.cfg.Attempt) })
 	if !ok {
 		i, ok = leastFailed(from, start, failed, r.mayMoveTo)

@@ -48,7 +48,7 @@ type Config struct {
 	// only the round trip holds them up.
 	Messages, MostMessages, Bytes int
 
-	AutoBatch   bool          // combine sends that wait behind their key or for a busy queue
+	AutoBatch   bool          // combine sends that wait behind their key or for a busy queue or broker
 	Linger      time.Duration // how long asynchronous sends wait for others; 0: not at all
 	LingerBytes int
 

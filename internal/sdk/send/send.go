@@ -86,7 +86,7 @@ func (s *operation) run(c *remoting.Conn) {
 			continue
 		}
 		to := s.to
-		to.requests.Add(1)
+		to.beginRequest()
 		s.a.do(s.records[0].ctx, c, s.until())
 		s.conclude()
 		s.p.endRequest(to)
@@ -236,7 +236,7 @@ func (s *operation) startAt(now time.Time, mode remoting.Mode) {
 	s.since, s.began = now, now
 	if c := s.connected(); c != nil {
 		s.form()
-		s.to.requests.Add(1)
+		s.to.beginRequest()
 		s.transmit(c, mode)
 		return
 	}
@@ -273,7 +273,7 @@ func (s *operation) help() {
 		defer func() { <-answered }()
 	}
 	s.form()
-	s.to.requests.Add(1)
+	s.to.beginRequest()
 	s.transmit(c, remoting.Later)
 }
 

@@ -29,6 +29,9 @@ type topic struct {
 	bytes []byte // wire as bytes
 	table atomic.Pointer[table]
 	turn  atomic.Uint32 // counter for round-robin
+	// stickyUntil is the time, as UnixNano, until which round-robin stays with each queue for stickyRun turns.
+	// An asynchronous send that has to wait for a busy broker sets it, so that the next sends join its batch.
+	stickyUntil atomic.Int64
 
 	sharing  sync.Map // *sharing by *broker; it outlasts tables
 	warnings warnings
@@ -116,7 +119,7 @@ type queue struct {
 	addr     string // of its master
 
 	requests  atomic.Int32 // that are on their way
-	due       atomic.Bool  // the dispatcher has it
+	due       atomic.Bool  // it is in the backlog of its broker, or being dispatched
 	waiting   buffer       // of automatic records
 	lingering buffer
 }
