@@ -40,8 +40,8 @@ type driver interface {
 }
 
 var drivers = map[string]func(workload) driver{
-	"official": func(w workload) driver { return &official{w: w} },
-	"ours":     func(w workload) driver { return &ours{w: w} },
+	"official": func(w workload) driver { return &official{w: w, topics: newRotation(w)} },
+	"ours":     func(w workload) driver { return &ours{w: w, topics: newRotation(w)} },
 	"nats":     func(workload) driver { return &natsClient{} },
 }
 

@@ -14,11 +14,12 @@ import (
 // official runs the work with github.com/apache/rocketmq-client-go/v2 and its
 // defaults.
 type official struct {
-	w    workload
-	p    rocketmq.Producer
-	tp   rocketmq.TransactionProducer
-	c    rocketmq.PushConsumer
-	room chan struct{} // limits pending sends, which the client does not
+	w      workload
+	topics *rotation // for asynchronous sends
+	p      rocketmq.Producer
+	tp     rocketmq.TransactionProducer
+	c      rocketmq.PushConsumer
+	room   chan struct{} // limits pending sends, which the client does not
 }
 
 func (d *official) startSender(nameServer, group string, inflight int) (err error) {
@@ -55,7 +56,7 @@ func (d *official) async(ctx context.Context, body []byte, done func(error)) {
 	err := d.p.SendAsync(ctx, func(_ context.Context, res *primitive.SendResult, err error) {
 		<-d.room
 		done(sendOK(res, err))
-	}, primitive.NewMessage(d.w.topic(), body))
+	}, primitive.NewMessage(d.topics.next(), body))
 	if err != nil {
 		<-d.room
 		done(err)

@@ -25,13 +25,14 @@ var (
 
 // ours runs the work with this module's client and its defaults.
 type ours struct {
-	w    workload
-	cl   *rocketmq.Client
-	p    *producer.Producer
-	tp   *txn.Producer
-	keys *keyedMessages // nil without sharding keys
-	end  context.CancelFunc
-	done chan error
+	w      workload
+	topics *rotation // for asynchronous sends
+	cl     *rocketmq.Client
+	p      *producer.Producer
+	tp     *txn.Producer
+	keys   *keyedMessages // nil without sharding keys
+	end    context.CancelFunc
+	done   chan error
 }
 
 func (d *ours) connect(nameServer string) (err error) {
@@ -84,7 +85,7 @@ func (d *ours) async(ctx context.Context, body []byte, done func(error)) {
 		})
 		return
 	}
-	d.p.SendAsync(ctx, &rocketmq.Message{Topic: d.w.topic(), Body: body}, func(_ rocketmq.SendResult, err error) { done(err) })
+	d.p.SendAsync(ctx, &rocketmq.Message{Topic: d.topics.next(), Body: body}, func(_ rocketmq.SendResult, err error) { done(err) })
 }
 
 func (d *ours) oneway(ctx context.Context, body []byte) error {

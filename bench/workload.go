@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
@@ -43,7 +44,7 @@ type workload struct {
 	OwnClients bool // send: each worker has its own client and connection
 
 	Content content // send, store: what the bodies consist of
-	Topics  int     // member, store: the messages are spread over this many topics, named after Topic; 0 means one
+	Topics  int     // async, member, store: the messages are spread over this many topics, named after Topic; 0 means one
 	Singly  bool    // store: each message has a send of its own, so large bodies are compressed and queues fill evenly
 	Pop     bool    // member: our client uses Pop
 	Closes  bool    // member: the close is measured
@@ -80,6 +81,16 @@ func topicNames(name string, n int) []string {
 	}
 	return names
 }
+
+// A rotation returns the topics of a workload in turn.
+type rotation struct {
+	names []string
+	turns atomic.Uint64
+}
+
+func newRotation(w workload) *rotation { return &rotation{names: w.topics()} }
+
+func (r *rotation) next() string { return r.names[r.turns.Add(1)%uint64(len(r.names))] }
 
 // sends reports whether the Total of a measurement counts new messages.
 func (w workload) sends() bool { return w.Op != "consume" && !w.readsBacklog() }
