@@ -115,7 +115,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 	if len(brokers) == 0 {
 		return nil, fmt.Errorf("topic %s is not readable: %w", topic, rocketmq.ErrNoQueue)
 	}
-	rounds := &memberRounds{turn: make(chan struct{}, 1)}
+	rounds := run.NewRounds[bool]()
 	return onMasters(ctx, rt, "reset of group "+group+", topic "+topic, brokers, func(ctx context.Context, broker, addr string) ([]QueueOffset, error) {
 		if err := a.refuseLite(ctx, rt, addr, group, liteOffsets); err != nil {
 			return nil, err
@@ -159,7 +159,7 @@ func (a *Client) reset(ctx context.Context, group, topic string, chosen []rocket
 type resetting struct {
 	rt                   *client.Runtime
 	route                *client.Route
-	rounds               *memberRounds
+	rounds               *run.Rounds[bool] // of askMasters; the brokers share them
 	group, topic, public string
 	to                   rocketmq.Position
 	dryRun               bool

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 )
@@ -40,41 +39,14 @@ func (s *resetting) awaitStarting(ctx context.Context, addr string) (bool, error
 		if online, err := s.listedAt(ctx, addr); online || err != nil {
 			return online, err
 		}
-		if online, err := s.listedAnywhere(ctx); !online {
+		// An earlier round of another broker could miss a member that has read the old offsets.
+		if online, err := s.rounds.Do(ctx, s.askMasters); !online {
 			return false, err
 		}
 		if !clock.Sleep(ctx, clock.Real(), pause) {
 			return false, errListedElsewhere
 		}
 	}
-}
-
-// memberRounds lets the brokers of a reset share the rounds of listedAnywhere.
-type memberRounds struct {
-	begun   atomic.Int64
-	turn    chan struct{} // its holder owns the result
-	online  bool
-	err     error
-	expired bool // the last round ran out of its caller's time; the next caller may have more
-}
-
-// listedAnywhere returns the result of a round of askMasters that began during the call.
-// An earlier round could miss a member that has read the old offsets.
-func (s *resetting) listedAnywhere(ctx context.Context) (bool, error) {
-	r := s.rounds
-	begun := r.begun.Load()
-	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
-	case <-ctx.Done():
-		return false, fmt.Errorf("listing the members: %w", context.Cause(ctx))
-	}
-	if r.begun.Load() == begun || r.expired {
-		r.begun.Add(1)
-		r.online, r.err = s.askMasters(ctx)
-		r.expired = ctx.Err() != nil
-	}
-	return r.online, r.err
 }
 
 // askMasters is listedAt for all masters of the topic.
