@@ -3,6 +3,7 @@ package offset
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -74,15 +75,24 @@ func (q Queue) committed(ctx context.Context, exact bool) (Committed, error) {
 	return Committed{Offset: offset, State: Stored, Server: server}, nil
 }
 
-// allCommitted returns the group's offsets in all queues of the topic at the broker, by their ids. This is the only
-// way in which a broker before 5.0 tells a stored 0 from none. The response has all offsets of the broker, and may be large.
-func (q Queue) allCommitted(ctx context.Context) (map[int32]int64, error) {
+// A table has the offsets of a group at a broker, by topic and queue id.
+type table map[string]map[int32]int64
+
+// allCommitted returns all offsets of the group at the broker. This is the only way in which a broker
+// before 5.0 tells a stored 0 from none. The response has the offsets of all groups, and may be large.
+func (q Queue) allCommitted(ctx context.Context) (table, error) {
 	f, err := q.call(ctx, &wire.Command{Code: wire.ReqGetAllConsumerOffset})
 	if err != nil {
 		return nil, err
 	}
 	all, err := wire.DecodeConsumerOffsets(f.Body)
-	return all.Offsets[q.at.Topic+"@"+q.at.Group], err
+	own := make(table)
+	for key, offsets := range all.Offsets {
+		if topic, ok := strings.CutSuffix(key, "@"+q.at.Group); ok {
+			own[topic] = offsets
+		}
+	}
+	return own, err
 }
 
 // Commit sets the group's offset, and waits for the broker.

@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -38,6 +39,7 @@ type Group struct {
 	log   *slog.Logger
 
 	logging *semaphore.Weighted // see backlogRequests
+	tables  sync.Map            // *run.Rounds[table] by the name of the broker; all topics share these large responses
 }
 
 // NewGroup does no I/O. name has the namespace, and start is where a new group begins.
@@ -282,8 +284,10 @@ func (t *Topic) askTable(ctx context.Context, q rocketmq.Queue) (bool, error) {
 	if t.isStored(q) {
 		return true, nil
 	}
-	offsets, err := t.Queue(q).allCommitted(ctx)
-	for id := range offsets {
+	queue := t.Queue(q)
+	rounds, _ := t.group.tables.LoadOrStore(queue.at.Broker, run.NewRounds[table]())
+	offsets, err := rounds.(*run.Rounds[table]).Do(ctx, queue.allCommitted)
+	for id := range offsets[t.cfg.WireName] {
 		t.noteStored(rocketmq.Queue{Topic: q.Topic, Broker: q.Broker, ID: int(id)})
 	}
 	return t.isStored(q), err
@@ -357,6 +361,8 @@ func (t *Topic) Committed(ctx context.Context, q rocketmq.Queue) (Committed, err
 		return committed, err
 	case err == nil:
 		committed = Committed{Offset: None}
+	case errors.Is(err, context.DeadlineExceeded): // The broker is only slow, so the next attempt can tell.
+		return Committed{Offset: None}, fmt.Errorf("stored offset of queue %s: %w", q, err)
 	case !t.warnedZero.Swap(true):
 		t.group.log.Warn("the broker answers offset 0, which before version 5.0 can also mean that none is stored; the topic is then read from its beginning",
 			"queue", q, "start", t.group.start.String(), "err", err)
