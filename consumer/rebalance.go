@@ -15,8 +15,8 @@ type RebalanceKind uint8
 // The kinds of events. Each assigned queue is later either revoked or lost, once.
 const (
 	// Assigned queues belong to this member now. Their first messages are pulled when
-	// the listener has returned. Without order, the previous owner may still be finishing its calls.
-	// The listener can call [LitePull.Seek], and the queue then does not wait for that owner.
+	// the listener has returned, which can call [LitePull.Seek]. The event comes when the previous
+	// owner has released the queues, or has had its time to do so.
 	Assigned RebalanceKind = iota
 	// Revoked queues go to another member, or the consumer closes, and no handler is
 	// working on them. An [Ordered] consumer commits the offsets and releases the locks
@@ -59,8 +59,8 @@ type Rebalance struct {
 // lock for 40 s loses it. ctx ends when the consumer closes and the drain timeout has
 // passed. Offset resets are not reported. A panic is logged.
 //
-// A member that closes during a slow call gives up its idle queues first, so the queues of
-// one topic may be revoked in several events.
+// Each queue moves as soon as its own calls have returned, so the queues of one topic may
+// come in several events.
 func OnRebalance(f func(ctx context.Context, r Rebalance)) RebalanceOption {
 	return option(func(c *config) {
 		if f == nil {

@@ -3,16 +3,19 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/topology"
@@ -31,10 +34,10 @@ type farCluster struct {
 
 const farQueues = 8
 
-func withFarCluster(t *testing.T, topics int, f func(e farCluster)) {
+func withFarCluster(t *testing.T, topics int, f func(e farCluster), opts ...testbroker.Option) {
 	synctest.Test(t, func(t *testing.T) {
 		e := farCluster{T: t, handled: make(chan *rocketmq.MessageView, 2*topics*farQueues)}
-		opts := []testbroker.Option{testbroker.Virtual()}
+		opts := append(opts, testbroker.Virtual())
 		for i := range topics {
 			e.topics = append(e.topics, fmt.Sprint("T", i))
 			opts = append(opts, testbroker.Topic(e.topics[i], farQueues))
@@ -282,4 +285,52 @@ func TestQueuesAddNoRoundTripsToAnOperator(t *testing.T) {
 	for step := range few {
 		require.LessOrEqual(t, many[step], few[step]+1, step)
 	}
+}
+
+// A broker before 5.0 tells a stored 0 from none only in its table of all offsets, which is large.
+func TestTopicsShareTheOffsetTableOfAnOldBroker(t *testing.T) {
+	table := testbroker.Op(wire.ReqGetAllConsumerOffset)
+	strict := consumer.StartFrom(rocketmq.StrictLatest())
+	t.Run("few requests", func(t *testing.T) {
+		withFarCluster(t, 30, func(e farCluster) {
+			asked := e.cluster.On(table).Observe(func(*testbroker.Call) {})
+			e.push(strict)
+			require.Less(e, asked.Hits(), 20)
+		}, testbroker.Apache("4.9.7"))
+	})
+	t.Run("no old message after a timeout", func(t *testing.T) {
+		withFarCluster(t, 1, func(e farCluster) {
+			e.cluster.On(table).Times(4).Drop()
+			e.push(strict)
+			time.Sleep(time.Minute)
+			require.Empty(e, e.handled)
+		}, testbroker.Apache("4.9.7"))
+	})
+}
+
+func TestListenerLoadsWhatThePreviousOwnerHasSaved(t *testing.T) {
+	withFarCluster(t, 5, func(e farCluster) {
+		var mu sync.Mutex
+		loaded := make(map[rocketmq.Queue]bool)
+		var revocations atomic.Int64
+		listener := consumer.OnRebalance(func(_ context.Context, event consumer.Rebalance) {
+			if event.Kind != consumer.Assigned {
+				revocations.Add(1)
+				time.Sleep(time.Second)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, q := range event.Queues {
+				assert.NotEqual(e, event.Kind == consumer.Assigned, loaded[q], "%s is %s", q, event.Kind)
+				loaded[q] = event.Kind == consumer.Assigned
+			}
+		})
+		first := e.push(listener)
+		e.awaitAll()
+		second := e.push(listener)
+		time.Sleep(time.Minute)
+		require.LessOrEqual(e, int(revocations.Load()), len(e.topics)+2, "an event for each topic, the retry topic, and the first queue")
+		require.NoError(e, first.Close(e.Context()))
+		require.NoError(e, second.Close(e.Context()))
+	})
 }

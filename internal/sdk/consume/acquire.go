@@ -125,12 +125,12 @@ func (c *core) startInTurn(ctx context.Context, turn run.Turn, fresh []*queue) (
 	return fresh
 }
 
-// startAll tells the listener about new queues of a topic, except those that wait for their locks, and
+// startAll tells the listener about new queues of a topic, except those that wait for their previous owners, and
 // assigns them. It returns those for which there is no place any more.
 func (c *core) startAll(ctx context.Context, fresh []*queue) (refused []*queue) {
 	var mine []*queue
 	for _, q := range fresh {
-		if !q.ordered() || q.current() != nil {
+		if q.current() != nil {
 			mine = append(mine, q)
 		}
 		c.table.add(q)

@@ -49,11 +49,12 @@ type queue struct {
 	isNew     bool // the group has read nothing of it; does not change once it is in the table
 
 	// Only the goroutine uses these. They outlast a cursor, because the application may seek to an offset that was replaced.
-	mark          offset.Mark    // of the last message that was pulled or filtered out
-	markCheckedOn *remoting.Conn // nil if it has to be checked
-	anchor        offset.Mark    // the mark when the topic was last known to be the same one
-	anchorDue     time.Time      // when to check that again
-	answeredAt    time.Time      // of the last successful pull; at first, when the queue was acquired
+	mark          offset.Mark     // of the last message that was pulled or filtered out
+	markCheckedOn *remoting.Conn  // nil if it has to be checked
+	anchor        offset.Mark     // the mark when the topic was last known to be the same one
+	anchorDue     time.Time       // when to check that again
+	answeredAt    time.Time       // of the last successful pull; at first, when the queue was acquired
+	listening     <-chan struct{} // closed when the listener returns from Assigned, which may seek; may be nil
 
 	mu     sync.Mutex // guards all below, and parts of its cursors
 	cursor *cursor    // nil while its offset is not known, or may still change
@@ -157,7 +158,12 @@ func (q *queue) acquire(attempt context.Context) (*cursor, error) {
 			return nil, err
 		}
 	}
-	q.c.notifyAndWait(attempt, Assigned, q) // unless the rebalance has done that
+	if done := q.c.notify(Assigned, q); done != nil { // unless the rebalance has done that
+		q.listening = done
+	}
+	if q.listening != nil {
+		await(attempt, q.listening)
+	}
 	return q.begin(attempt), nil
 }
 

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/gorocketmq/rocketmq"
@@ -45,6 +46,10 @@ func (c *core) post(e Event) <-chan struct{} {
 	l := &c.listener
 	n := notice{e, make(chan struct{})}
 	l.mu.Lock()
+	if done := l.mergeLocked(e); done != nil {
+		l.mu.Unlock()
+		return done
+	}
 	l.list = append(l.list, n)
 	start := !l.busy
 	l.busy = true
@@ -59,6 +64,22 @@ func (c *core) post(e Event) <-chan struct{} {
 		}
 	}
 	return n.done
+}
+
+// mergeLocked adds the queues of an event to the last one of their topic, if that is of the same kind and
+// still waits. It returns the channel of that event, or nil.
+func (l *listener) mergeLocked(e Event) <-chan struct{} {
+	for i, n := range slices.Backward(l.list) {
+		if n.e.Topic != e.Topic {
+			continue
+		}
+		if n.e.Kind != e.Kind {
+			break
+		}
+		l.list[i].e.Queues = sorted(append(n.e.Queues, e.Queues...))
+		return n.done
+	}
+	return nil
 }
 
 func (c *core) callListener(ctx context.Context) {
