@@ -15,7 +15,7 @@ import (
 // defaults.
 type official struct {
 	w      workload
-	topics *rotation // for asynchronous sends
+	topics *rotation // for send and async
 	p      rocketmq.Producer
 	tp     rocketmq.TransactionProducer
 	c      rocketmq.PushConsumer
@@ -41,7 +41,7 @@ func (d *official) startSender(nameServer, group string, inflight int) (err erro
 }
 
 func (d *official) send(ctx context.Context, body []byte) error {
-	return sendOK(d.p.SendSync(ctx, primitive.NewMessage(d.w.topic(), body)))
+	return sendOK(d.p.SendSync(ctx, primitive.NewMessage(d.topics.next(), body)))
 }
 
 func sendOK(res *primitive.SendResult, err error) error {

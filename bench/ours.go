@@ -26,7 +26,7 @@ var (
 // ours runs the work with this module's client and its defaults.
 type ours struct {
 	w      workload
-	topics *rotation // for asynchronous sends
+	topics *rotation // for send and async
 	cl     *rocketmq.Client
 	p      *producer.Producer
 	tp     *txn.Producer
@@ -72,7 +72,7 @@ func (d *ours) startSender(nameServer, group string, inflight int) (err error) {
 }
 
 func (d *ours) send(ctx context.Context, body []byte) error {
-	_, err := d.p.Send(ctx, &rocketmq.Message{Topic: d.w.topic(), Body: body})
+	_, err := d.p.Send(ctx, &rocketmq.Message{Topic: d.topics.next(), Body: body})
 	return err
 }
 

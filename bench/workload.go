@@ -44,7 +44,7 @@ type workload struct {
 	OwnClients bool // send: each worker has its own client and connection
 
 	Content content // send, store: what the bodies consist of
-	Topics  int     // async, member, store: the messages are spread over this many topics, named after Topic; 0 means one
+	Topics  int     // send, async, member, store: the messages are spread over this many topics, named after Topic; 0 means one
 	Singly  bool    // store: each message has a send of its own, so large bodies are compressed and queues fill evenly
 	Pop     bool    // member: our client uses Pop
 	Closes  bool    // member: the close is measured
