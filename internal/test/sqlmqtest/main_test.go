@@ -184,7 +184,9 @@ func newEnv(t *testing.T, tg target, dsn string, opts ...testbroker.Option) *env
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	e := &env{target: tg, t: t, ctx: ctx, dsn: dsn, db: open(t, tg.driver, dsn)}
-	e.cluster = testbroker.New(t, append(opts, testbroker.Topic("orders", 4), testbroker.Topic("events", 4))...)
+	// checkUntil asks again before the answers have come, so a slow database would use up the default of 15 checks.
+	patient := testbroker.BrokerConf("transactionCheckMax=100000")
+	e.cluster = testbroker.New(t, append(opts, patient, testbroker.Topic("orders", 4), testbroker.Topic("events", 4))...)
 	e.client = e.cluster.Client(t)
 	e.store = e.newStore()
 	require.NoError(t, e.store.CreateTables(ctx))
