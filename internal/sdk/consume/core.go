@@ -244,7 +244,8 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	defer c.group.Cancel(rocketmq.ErrClosed)
 	c.committer.leaving.Store(true)
 	names, by := byBroker(qs, (*queue).host)
-	var errs, otherErrs []error
+	var errs []error
+	var othersErr error
 	giving := run.NewGroup(ctx)
 	defer giving.Stop()
 	giving.Go(func(ctx context.Context) {
@@ -257,7 +258,7 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 		})
 	})
 	giving.Go(func(ctx context.Context) {
-		otherErrs = firstErrors(run.Each(ctx, others, func(ctx context.Context, s closer) error { return s.close(ctx) }))
+		othersErr = joinTopicErrors(run.Each(ctx, others, func(ctx context.Context, s closer) error { return s.close(ctx) }))
 	})
 	if c.leases.NeedsMembership() {
 		giving.Go(c.awaitReleases)
@@ -279,18 +280,27 @@ func (c *core) leave(ctx context.Context, qs []*queue, others []closer) error {
 	}
 	giving.Wait()
 	c.leases.Close(ctx)
-	return errors.Join(slices.Concat(errs, otherErrs, []error{left})...)
+	return errors.Join(append(errs, othersErr, left)...)
 }
 
-// firstErrors shortens the errors of many topics, which mostly have one cause.
-func firstErrors(errs []error) []error {
-	const most = 3
+// topicErrors are the failures to close many topics. They mostly have one cause, so the text shows only the first few.
+type topicErrors []error
+
+const shownTopicErrors = 3
+
+func joinTopicErrors(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
-	if len(errs) <= most {
-		return errs
+	if len(errs) <= shownTopicErrors {
+		return errors.Join(errs...)
 	}
-	return append(errs[:most], fmt.Errorf("%d topics in all have failed to close", len(errs)))
+	return topicErrors(errs)
 }
+
+func (e topicErrors) Error() string {
+	return fmt.Sprintf("%v\n%d topics in all have failed to close", errors.Join(e[:shownTopicErrors]...), len(e))
+}
+
+func (e topicErrors) Unwrap() []error { return e }
 
 // awaitReleases waits for the last commits of revoked queues. Their next owners begin when this member leaves the group.
 func (c *core) awaitReleases(ctx context.Context) {
