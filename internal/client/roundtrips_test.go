@@ -16,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
 	"github.com/gorocketmq/rocketmq/topology"
@@ -305,6 +306,45 @@ func TestTopicsShareTheOffsetTableOfAnOldBroker(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Empty(e, e.handled)
 		}, testbroker.Apache("4.9.7"))
+	})
+	t.Run("a known group is not taken for new after a timeout", func(t *testing.T) {
+		withFarCluster(t, 1, func(e farCluster) {
+			e.fill() // for the queues of the second broker
+			known := rocketmq.Queue{Broker: "broker-a"}
+			_, err := admin.New(e.cluster.Client(e)).ResetOffset(e.Context(), "G", "T0", rocketmq.AtOffset(0), known)
+			require.NoError(e, err)
+			e.cluster.On(table).Server("broker-a").Times(4).Drop()
+			e.push(strict)
+			time.Sleep(time.Minute)
+			require.Len(e, e.handled, 2*farQueues)
+		}, testbroker.Apache("4.9.7"), testbroker.Brokers(2))
+	})
+}
+
+// A member that starts its group at the end stores that in the queues of other members, too.
+func TestStartOfAGroupInAllQueues(t *testing.T) {
+	onlyFirst := consumer.WithStrategy(rebalance.Config(rocketmq.Queue{Topic: "T0", Broker: "broker-a"}))
+	strict := consumer.StartFrom(rocketmq.StrictLatest())
+	t.Run("the first commit goes ahead", func(t *testing.T) {
+		withFarCluster(t, 1, func(e farCluster) {
+			arrivals := make(chan time.Time, 100)
+			e.cluster.On(testbroker.CommitOffset).Topic("T0").Observe(func(*testbroker.Call) { arrivals <- time.Now() })
+			e.push(strict, onlyFirst)
+			first, second := <-arrivals, <-arrivals
+			require.GreaterOrEqual(e, second.Sub(first), roundTrip)
+		})
+	})
+	t.Run("the others follow if it gets no response", func(t *testing.T) {
+		withFarCluster(t, 1, func(e farCluster) {
+			time.Sleep(time.Minute) // The messages must be older than the member.
+			e.cluster.On(testbroker.CommitOffset).Topic("T0").Times(1).Drop()
+			first := e.push(strict, onlyFirst)
+			time.Sleep(time.Minute)
+			require.NoError(e, first.Close(e.Context()))
+			e.push(strict)
+			time.Sleep(time.Minute)
+			require.Empty(e, e.handled)
+		})
 	})
 }
 

@@ -193,17 +193,20 @@ func (t *Topic) startAll(ctx context.Context) {
 		return
 	}
 	t.eachBroker(ctx, first, func(ctx context.Context, _ string, queues []rocketmq.Queue) {
-		ctx, cancel := context.WithTimeout(ctx, t.rt.RequestTimeout())
-		defer cancel()
 		// Apache's brokers can lose one of a group's first commits in a topic if they handle several at once.
-		for _, some := range [][]rocketmq.Queue{queues[:1], queues[1:]} {
-			run.EachLimited(ctx, parallelRequests, some, func(ctx context.Context, q rocketmq.Queue) error {
-				if err := t.startOne(ctx, q); err != nil {
-					t.group.log.Debug("start position not committed", "queue", q, "err", err)
-				}
-				return nil
-			})
+		t.startEach(ctx, queues[:1])
+		t.startEach(ctx, queues[1:])
+	})
+}
+
+func (t *Topic) startEach(ctx context.Context, queues []rocketmq.Queue) {
+	ctx, cancel := context.WithTimeout(ctx, t.rt.RequestTimeout())
+	defer cancel()
+	run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
+		if err := t.startOne(ctx, q); err != nil {
+			t.group.log.Debug("start position not committed", "queue", q, "err", err)
 		}
+		return nil
 	})
 }
 

@@ -189,9 +189,9 @@ func (t *Topic) decideAge(ctx context.Context, start func(context.Context)) (Age
 		return age, nil
 	}
 	var silent groupcheck.SilentBrokers
-	found := t.anyOffset(ctx, route, &silent)
-	if ctx.Err() != nil {
-		return unknownAge, context.Cause(ctx)
+	found, err := t.anyOffset(ctx, route, &silent)
+	if err = cmp.Or(context.Cause(ctx), err); err != nil {
+		return unknownAge, err
 	}
 	age := Earlier
 	if !found {
@@ -235,11 +235,14 @@ func (t *Topic) AssumeAge(age Age) {
 }
 
 // anyOffset reports whether the group has an offset in a queue of a route. It adds the brokers that do not respond to silent.
-func (t *Topic) anyOffset(ctx context.Context, route *client.Route, silent *groupcheck.SilentBrokers) bool {
-	ctx, cancel := context.WithTimeout(ctx, max(StartLimit, t.rt.RequestTimeout()/3))
+// It fails if it has found none, and the offset table of a broker that does respond is late: the next attempt can tell.
+func (t *Topic) anyOffset(ctx context.Context, route *client.Route, silent *groupcheck.SilentBrokers) (bool, error) {
+	searching, stop := context.WithCancel(ctx)
+	defer stop()
+	limited, cancel := context.WithTimeout(searching, max(StartLimit, t.rt.RequestTimeout()/3))
 	defer cancel()
-	var found atomic.Bool
-	t.eachBroker(ctx, route, func(ctx context.Context, broker string, queues []rocketmq.Queue) {
+	var found, tableLate atomic.Bool
+	t.eachBroker(limited, route, func(ctx context.Context, broker string, queues []rocketmq.Queue) {
 		var askedTable atomic.Bool // The table of a broker has all of its queues.
 		run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
 			if ctx.Err() != nil {
@@ -249,17 +252,22 @@ func (t *Topic) anyOffset(ctx context.Context, route *client.Route, silent *grou
 			silent.Record(broker, err) // A broker that cannot be asked says nothing about the group.
 			stored := committed.State == Stored
 			if committed.State == ZeroOrMissing && !askedTable.Swap(true) {
-				_, _ = t.askTable(ctx, q)
+				if _, err := t.askTable(searching, q); errors.Is(err, context.DeadlineExceeded) {
+					tableLate.Store(true)
+				}
 				stored = slices.ContainsFunc(queues, t.isStored)
 			}
 			if stored {
 				found.Store(true)
-				cancel()
+				stop()
 			}
 			return nil
 		})
 	})
-	return found.Load()
+	if tableLate.Load() && !found.Load() {
+		return false, fmt.Errorf("stored offsets of topic %q: %w", t.cfg.Name, client.ErrTimeout)
+	}
+	return found.Load(), nil
 }
 
 // eachBroker calls f with the readable queues of each broker at the same time, so that none holds up another.
