@@ -68,22 +68,40 @@ func TestTopicIsCreatedAgainBetweenPulls(t *testing.T) {
 		recreate(t, b)
 		require.Zero(t, firstNewOffset(t, c))
 	})
-	simulate(t, "the filter has left out all messages", func(t *testing.T, b *testbroker.Cluster) {
-		send(t, b, "old", "other", "other")
-		pulls := b.On(testbroker.PullMessage).Topic("T").Hold()
-		offsets := make(chan int64, 3)
-		handle := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
-			offsets <- m.Offset
-			return nil
+	type pausable interface {
+		Run(context.Context) error
+		Ready(context.Context) error
+		Pause(topic string) error
+		Resume(topic string) error
+	}
+	kinds := map[string]func(*testing.T, *rocketmq.Client, consumer.HandlerOption) pausable{
+		"Push": func(t *testing.T, cl *rocketmq.Client, subscription consumer.HandlerOption) pausable {
+			return newPush(t, cl, subscription)
+		},
+		"Ordered": func(t *testing.T, cl *rocketmq.Client, subscription consumer.HandlerOption) pausable {
+			c, err := consumer.NewOrdered(cl, "G", subscription)
+			require.NoError(t, err)
+			return c
+		},
+	}
+	for name, newConsumer := range kinds {
+		simulate(t, "the filter has left out all messages of "+name, func(t *testing.T, b *testbroker.Cluster) {
+			send(t, b, "old", "other", "other")
+			pulls := b.On(testbroker.PullMessage).Topic("T").Hold()
+			offsets := make(chan int64, 3)
+			handle := consumer.Each(func(_ context.Context, m *rocketmq.MessageView) error {
+				offsets <- m.Offset
+				return nil
+			})
+			c := newConsumer(t, b.Client(t), consumer.Subscribe("T", selector.Tags("wanted"), handle, consumer.Concurrency(1)))
+			b.Run(t, c)
+			time.Sleep(100 * time.Millisecond)
+			require.NoError(t, c.Pause("T"))
+			pulls.Release()
+			time.Sleep(100 * time.Millisecond)
+			recreate(t, b)
+			require.NoError(t, c.Resume("T"))
+			require.Zero(t, <-offsets)
 		})
-		c := newPush(t, b.Client(t), consumer.Subscribe("T", selector.Tags("wanted"), handle, consumer.Concurrency(1)))
-		b.Run(t, c)
-		time.Sleep(100 * time.Millisecond)
-		require.NoError(t, c.Pause("T"))
-		pulls.Release()
-		time.Sleep(100 * time.Millisecond)
-		recreate(t, b)
-		require.NoError(t, c.Resume("T"))
-		require.Zero(t, <-offsets)
-	})
+	}
 }
