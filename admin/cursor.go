@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,18 +78,29 @@ func (c *cursor) seek(ctx context.Context, to rocketmq.Position) (err error) {
 
 // fill pulls the next page if the last one is used up. The page stays empty at the end.
 func (c *cursor) fill(ctx context.Context) error {
-	for len(c.page) == 0 && c.next < c.end {
-		from := c.next
-		page, err := c.nextPage(ctx)
-		if err != nil {
+	for c.usedUp() {
+		if err := c.extend(ctx); err != nil {
 			return err
 		}
-		if c.next <= from {
-			return fmt.Errorf("queue %s does not continue after offset %d", queueOf(c.rt, c.queue), from)
-		}
-		c.page = slices.DeleteFunc(page, func(r *record) bool { return r.QueueOffset >= c.end })
-		c.next = min(c.next, c.end)
 	}
+	return nil
+}
+
+// usedUp reports whether the next record has yet to be pulled.
+func (c *cursor) usedUp() bool { return len(c.page) == 0 && c.next < c.end }
+
+// extend appends the records of the next pull to the page.
+func (c *cursor) extend(ctx context.Context) error {
+	from := c.next
+	page, err := c.nextPage(ctx)
+	if err != nil {
+		return err
+	}
+	if c.next <= from {
+		return fmt.Errorf("queue %s does not continue after offset %d", queueOf(c.rt, c.queue), from)
+	}
+	c.page = append(c.page, slices.DeleteFunc(page, func(r *record) bool { return r.QueueOffset >= c.end })...)
+	c.next = min(c.next, c.end)
 	return nil
 }
 
@@ -208,7 +218,9 @@ func inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
 			if !yield(r, nil) {
 				return
 			}
-			err = cmp.Or(context.Cause(ctx), c.fill(ctx))
+			if err = context.Cause(ctx); err == nil && c.usedUp() {
+				err = refill(ctx, left)
+			}
 		}
 		yield(nil, err)
 	}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
@@ -15,6 +16,9 @@ const (
 	aheadMessages = 2000
 	aheadBytes    = 32 << 20
 )
+
+// lowMessages is the length below which a cursor's page is extended while another cursor pulls.
+const lowMessages = aheadMessages / 4
 
 // cursorWindow pulls ahead of a cursor. It needs no closing: pulls that are on their way end by themselves.
 type cursorWindow struct {
@@ -39,13 +43,41 @@ func (w *cursorWindow) Ready() {
 // OffsetReset implements [readahead.Reader]. A cursor does not follow the offsets of its group.
 func (w *cursorWindow) OffsetReset(int64) {}
 
+// refill fills the cursors that are used up. Meanwhile, those that are running low pull a page, too.
+// Otherwise each queue would make a reader of many wait for round trips of its own.
+func refill(ctx context.Context, cursors []*cursor) error {
+	wanting := slices.DeleteFunc(slices.Clone(cursors), func(c *cursor) bool { return !c.usedUp() && !c.runsLow() })
+	_, err := collect(ctx, wanting, func(ctx context.Context, c *cursor) ([]struct{}, error) {
+		if c.usedUp() {
+			return nil, c.fill(ctx)
+		}
+		return nil, c.extend(ctx)
+	})
+	return err
+}
+
+// runsLow reports whether the cursor has more to pull, and room for it.
+func (c *cursor) runsLow() bool {
+	if c.proxied || c.next >= c.end || len(c.page) >= lowMessages {
+		return false
+	}
+	var size int64
+	for _, r := range c.page {
+		size += int64(len(r.Body) + len(r.Properties))
+	}
+	return size < c.aheadShare()/2
+}
+
+// aheadShare returns the cursor's part of aheadBytes.
+func (c *cursor) aheadShare() int64 { return aheadBytes / int64(max(c.sharers, 1)) }
+
 // tellWindow passes on a page that the cursor has pulled itself.
 func (c *cursor) tellWindow(ctx context.Context, req *wire.PullRequest, h wire.PullResponse, body []byte, took time.Duration) {
 	if c.ahead == nil {
 		if c.proxied || c.end-h.NextOffset <= readahead.UsualPage {
 			return
 		}
-		c.ahead = &cursorWindow{bytes: aheadBytes / int64(max(c.sharers, 1)), ready: make(chan struct{}, 1)}
+		c.ahead = &cursorWindow{bytes: c.aheadShare(), ready: make(chan struct{}, 1)}
 		c.ahead.Window = readahead.New(readahead.Config{
 			Runtime: c.rt, Reader: c.ahead, Count: view.Count, End: c.end,
 			Budget: budget.New(0), // aheadBytes is its limit; that of the client is for consumers
