@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -286,6 +288,52 @@ func TestQueuesAddNoRoundTripsToAnOperator(t *testing.T) {
 	for step := range few {
 		require.LessOrEqual(t, many[step], few[step]+1, step)
 	}
+}
+
+func TestQueuesShareTheRoundTripsOfARead(t *testing.T) {
+	const perQueue = 300
+	count := func(queues int) (took int) {
+		withFarCluster(t, 0, func(e farCluster) {
+			e.cluster.CreateTopic("T", queues)
+			p := newProducer(e.T, e.cluster.Client(e))
+			for range queues {
+				batch := make([]*rocketmq.Message, perQueue)
+				for i := range batch {
+					batch[i] = &rocketmq.Message{Topic: "T", Body: []byte("m")}
+				}
+				_, err := p.SendBatch(e.Context(), batch)
+				require.NoError(e, err)
+			}
+			next := make([]int64, queues)
+			took = roundTrips(func() {
+				for m, err := range admin.New(e.client()).Read(e.Context(), "T", admin.Range{}) {
+					require.NoError(e, err)
+					require.Equal(e, next[m.Queue.ID], m.Offset)
+					next[m.Queue.ID]++
+				}
+			})
+			require.Equal(e, slices.Repeat([]int64{perQueue}, queues), next)
+		}, testbroker.Apache("5.3.3"))
+		return took
+	}
+	require.LessOrEqual(t, count(16), count(2)+2)
+}
+
+func TestTopicsShareTheRoundTripsOfTheDoctor(t *testing.T) {
+	count := func(topics int) (took int) {
+		withFarCluster(t, topics, func(e farCluster) {
+			c := e.push()
+			e.awaitAll()
+			require.NoError(e, c.Close(e.Context()))
+			took = roundTrips(func() {
+				report, err := doctor.Check(e.Context(), e.client(), doctor.Options{Group: "G", StuckAfter: time.Minute})
+				require.NoError(e, err)
+				require.Len(e, report.Groups, 1)
+			})
+		}, testbroker.Apache("5.3.3"))
+		return took
+	}
+	require.LessOrEqual(t, count(16), count(2)+2)
 }
 
 // A broker before 5.0 tells a stored 0 from none only in its table of all offsets, which is large.

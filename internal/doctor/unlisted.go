@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -29,32 +28,36 @@ const (
 	// sampleFor is how long the filters of unlisted members are sampled. Each member of this SDK polls meanwhile.
 	sampleFor   = client.PollTime + time.Second
 	sampleEvery = 20 * time.Millisecond
-	// groupsAtOnce limits the groups that are examined at the same time.
+	// groupsAtOnce and topicsAtOnce limit what is examined at the same time.
 	groupsAtOnce = 32
+	topicsAtOnce = 32
 )
 
 // poppedTopic is a topic that unlisted members receive.
 type poppedTopic struct {
 	group, name string
-	addr        string    // of one of its brokers
+	broker      string    // one of its brokers
+	addr        string    // of that broker
 	first       time.Time // the last POP before the sampling
 	filters     map[string]bool
 }
 
 // findUnlisted sets k.unlisted.
 func (k *checkup) findUnlisted(ctx context.Context) {
-	var mu sync.Mutex
+	var asked []*poppedTopic
+	for _, d := range k.Groups {
+		asked = append(asked, k.mayBePopped(d)...)
+	}
+	errs := run.EachLimited(ctx, topicsAtOnce, asked, k.askLastPop)
 	k.unlisted = map[string][]*poppedTopic{}
-	errs := run.EachLimited(ctx, groupsAtOnce, k.Groups, func(ctx context.Context, d admin.Diagnosis) error {
-		topics, err := k.poppedTopicsOf(ctx, d)
-		mu.Lock()
-		defer mu.Unlock()
-		k.unlisted[d.Lag.Group] = topics
-		return err
-	})
-	for i, err := range errs {
-		if !errors.Is(err, rocketmq.ErrUnsupported) {
-			k.optional("gRPC members of group "+k.Groups[i].Lag.Group, err)
+	failed := map[string]bool{}
+	for i, t := range asked {
+		switch {
+		case errs[i] == nil && !t.first.IsZero():
+			k.unlisted[t.group] = append(k.unlisted[t.group], t)
+		case errs[i] != nil && !errors.Is(errs[i], rocketmq.ErrUnsupported) && !failed[t.group]:
+			failed[t.group] = true
+			k.optional("gRPC members of group "+t.group, errs[i])
 		}
 	}
 	k.sampleFilters(ctx, slices.Concat(slices.Collect(maps.Values(k.unlisted))...))
@@ -67,41 +70,42 @@ func (k *checkup) findUnlisted(ctx context.Context) {
 	}
 }
 
-func (k *checkup) poppedTopicsOf(ctx context.Context, d admin.Diagnosis) (all []*poppedTopic, _ error) {
+// mayBePopped returns the topics of a group at which a broker can show unlisted members.
+func (k *checkup) mayBePopped(d admin.Diagnosis) (all []*poppedTopic) {
 	// The last request for the retry topic of POP shows the POPs, unless a listed member makes such requests.
 	mayReadRetries := func(m admin.GroupMember) bool {
 		mayPop := m.Language != "GO" && !m.Ordered // Java's push consumer pops if the broker tells it to
 		return mayPop || m.Mode != "push" || m.Err != nil || slices.ContainsFunc(m.Queues, isPopped)
 	}
 	if d.Err != nil || slices.ContainsFunc(d.Members, mayReadRetries) {
-		return nil, nil
+		return nil
 	}
 	rt := bridge.Of(k.client).Runtime
-	group := rt.Wrap(d.Lag.Group)
-	asked := ""
+	last := ""
 	for _, q := range d.Lag.Queues {
 		name := q.Queue.Topic
-		if name == asked || wire.IsRetryTopic(name) || slices.Contains(d.Lag.Stale, q.Queue.Broker) {
+		if name == last || wire.IsRetryTopic(name) || slices.Contains(d.Lag.Stale, q.Queue.Broker) {
 			continue
 		}
-		asked = name
-		route, err := rt.Route(ctx, rt.Wrap(name))
-		if err != nil || route.MasterOf(q.Queue.Broker) == "" {
-			continue // other checks report that
-		}
-		if pullsAny(rt, d.Members, wire.PopRetryTopics(group, route.Topic)) {
-			continue
-		}
-		addr := route.MasterOf(q.Queue.Broker)
-		popped, err := rt.LastRead(ctx, addr, group, wire.PopRetryTopics(group, route.Topic)...)
-		if err != nil {
-			return all, err
-		}
-		if !popped.IsZero() {
-			all = append(all, &poppedTopic{group: d.Lag.Group, name: name, addr: addr, first: popped, filters: map[string]bool{}})
+		last = name
+		if !pullsAny(rt, d.Members, wire.PopRetryTopics(rt.Wrap(d.Lag.Group), rt.Wrap(name))) {
+			all = append(all, &poppedTopic{group: d.Lag.Group, name: name, broker: q.Queue.Broker, filters: map[string]bool{}})
 		}
 	}
-	return all, nil
+	return all
+}
+
+// askLastPop sets t.addr, and t.first if the group has popped the topic.
+func (k *checkup) askLastPop(ctx context.Context, t *poppedTopic) error {
+	rt := bridge.Of(k.client).Runtime
+	route, err := rt.Route(ctx, rt.Wrap(t.name))
+	if err != nil || route.MasterOf(t.broker) == "" {
+		return nil // other checks report that
+	}
+	group := rt.Wrap(t.group)
+	t.addr = route.MasterOf(t.broker)
+	t.first, err = rt.LastRead(ctx, t.addr, group, wire.PopRetryTopics(group, route.Topic)...)
+	return err
 }
 
 // pullsAny reports whether a member has a queue of one of some topics.
