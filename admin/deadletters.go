@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -33,27 +34,93 @@ type DeadLetter struct {
 func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		discarded := map[string]marks{} // by broker
-		letters := read(ctx, a, wire.DLQTopic(group), s, func(r *record) (_ DeadLetter, err error) {
-			rt := a.h.Runtime
-			m, known := discarded[r.broker]
-			if !known {
-				if m, err = marksAt(ctx, rt, rt.Wrap(group), r.broker, r.addr); err != nil {
-					return DeadLetter{}, err
-				}
-				discarded[r.broker] = m
+		for records, err := range inBatches(a.readRecords(ctx, wire.DLQTopic(group), s)) {
+			var letters []DeadLetter
+			if err == nil {
+				letters, err = a.describeLetters(ctx, group, records, discarded)
 			}
-			resent, err := a.wasResent(ctx, rt.Wrap(group), r)
-			return DeadLetter{a.view(r), resent, m.has(r), errors.Is(err, rocketmq.ErrNoPermission)}, unlessDenied(err)
-		})
-		for l, err := range letters {
+			for _, l := range letters {
+				if !yield(l, nil) {
+					return
+				}
+			}
 			if errors.Is(err, rocketmq.ErrNotFound) {
 				err = notFound("no dead letters of group %s were found", group)
 			}
-			if !yield(l, err) {
+			if err != nil {
+				yield(DeadLetter{}, err)
 				return
 			}
 		}
 	}
+}
+
+// inBatches groups records, so that requests about them can share a round trip. The batches grow from one record, because
+// callers may stop early. An error comes by itself, after the records before it.
+func inBatches(records iter.Seq2[*record, error]) iter.Seq2[[]*record, error] {
+	return func(yield func([]*record, error) bool) {
+		var batch []*record
+		var failure error
+		size := 1
+		for r, err := range records {
+			if failure = err; failure != nil {
+				break
+			}
+			if batch = append(batch, r); len(batch) < size {
+				continue
+			}
+			if !yield(batch, nil) {
+				return
+			}
+			batch, size = nil, min(2*size, maxResendBatch)
+		}
+		if len(batch) > 0 && !yield(batch, nil) {
+			return
+		}
+		if failure != nil {
+			yield(nil, failure)
+		}
+	}
+}
+
+// describeLetters finds out which records were resent or discarded. With an error, it returns the letters
+// before the first that has failed. It adds the marks of further brokers to discarded.
+func (a *Client) describeLetters(ctx context.Context, group string, records []*record, discarded map[string]marks) ([]DeadLetter, error) {
+	rt := a.h.Runtime
+	group = rt.Wrap(group)
+	var batch []*letter
+	for _, r := range records {
+		batch = append(batch, &letter{record: r})
+	}
+	a.findCopies(ctx, group, batch)
+	var letters []DeadLetter
+	for _, l := range batch {
+		if _, known := discarded[l.broker]; !known {
+			m, err := marksAt(ctx, rt, group, l.broker, l.addr)
+			if err != nil {
+				return letters, err
+			}
+			discarded[l.broker] = m
+		}
+		if err := unlessDenied(l.err); err != nil {
+			return letters, err
+		}
+		letters = append(letters, DeadLetter{
+			MessageView:   a.view(l.record),
+			Resent:        l.skip,
+			Discarded:     discarded[l.broker].has(l.record),
+			ResentUnknown: errors.Is(l.err, rocketmq.ErrNoPermission),
+		})
+	}
+	return letters, nil
+}
+
+// findCopies sets skip in the letters that were resent, and err in those of which that cannot be told.
+func (a *Client) findCopies(ctx context.Context, group string, batch []*letter) {
+	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
+		l.skip, l.err = a.wasResent(ctx, group, l.record)
+		return nil
+	})
 }
 
 // wasResent reports whether a group's retry topic has a later copy of a dead letter.

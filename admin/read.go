@@ -228,16 +228,25 @@ func (s Range) selected(all iter.Seq2[*record, error]) iter.Seq2[*record, error]
 // are damaged in a broker's store are skipped, as are queues that can only be written. The error
 // after the others names them.
 func (a *Client) Read(ctx context.Context, topic string, s Range) iter.Seq2[*rocketmq.MessageView, error] {
-	return read(ctx, a, topic, s, func(r *record) (*rocketmq.MessageView, error) { return a.view(r), nil })
+	return func(yield func(*rocketmq.MessageView, error) bool) {
+		for r, err := range a.readRecords(ctx, topic, s) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if !yield(a.view(r), nil) {
+				return
+			}
+		}
+	}
 }
 
-// read is Read for any form of a message.
-func read[T any](ctx context.Context, a *Client, topic string, s Range, convert func(*record) (T, error)) iter.Seq2[T, error] {
-	return func(yield func(T, error) bool) {
-		var zero T
+// readRecords is Read for messages as they are stored.
+func (a *Client) readRecords(ctx context.Context, topic string, s Range) iter.Seq2[*record, error] {
+	return func(yield func(*record, error) bool) {
 		rt, route, err := a.rangeRoute(ctx, topic, s)
 		if err != nil {
-			yield(zero, err)
+			yield(nil, err)
 			return
 		}
 		cursors, openErr := s.open(ctx, a, route, topic)
@@ -252,11 +261,7 @@ func read[T any](ctx context.Context, a *Client, topic string, s Range, convert 
 			all = a.newGapFinder(ctx, topic, s, route).inOrder(ctx, cursors)
 		}
 		for r, err := range s.selected(all) {
-			item := zero
-			if err == nil {
-				item, err = convert(r)
-			}
-			if none = nil; !yield(item, err) || err != nil {
+			if none = nil; !yield(r, err) || err != nil {
 				return
 			}
 		}
@@ -264,7 +269,7 @@ func read[T any](ctx context.Context, a *Client, topic string, s Range, convert 
 			openErr = errors.Join(openErr, skipped)
 		}
 		if err := cmp.Or(openErr, none); err != nil {
-			yield(zero, err)
+			yield(nil, err)
 		}
 	}
 }

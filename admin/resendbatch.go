@@ -44,10 +44,7 @@ func (s *resending) nextBatch(records []*record) (batch []*letter, rest []*recor
 // markResent marks the letters that have a copy already, or that repeat an earlier pending letter.
 func (s *resending) markResent(ctx context.Context, batch []*letter) {
 	batch = slices.DeleteFunc(slices.Clone(batch), func(l *letter) bool { return l.skip })
-	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
-		l.skip, l.err = s.a.wasResent(ctx, s.group, l.record)
-		return nil
-	})
+	s.a.findCopies(ctx, s.group, batch)
 	if s.discards { // a letter that is stored twice needs two marks
 		return
 	}

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -317,6 +318,38 @@ func TestQueuesShareTheRoundTripsOfARead(t *testing.T) {
 		return took
 	}
 	require.LessOrEqual(t, count(16), count(2)+2)
+}
+
+func TestDeadLettersShareTheRoundTripsOfTheirList(t *testing.T) {
+	const topics, letters = 25, 25 * farQueues
+	withFarCluster(t, topics, func(e farCluster) {
+		opts := []consumer.PushOption{consumer.WithMaxAttempts(1)}
+		for _, topic := range e.topics {
+			opts = append(opts, consumer.Subscribe(topic, selector.All(), consumer.Each(func(ctx context.Context, m *rocketmq.MessageView) error {
+				return errors.Join(e.handle(ctx, m), errors.New("declined"))
+			})))
+		}
+		c, err := consumer.NewPush(e.cluster.Client(e), "G", opts...)
+		require.NoError(e, err)
+		e.cluster.Run(e, c)
+		e.awaitAll()
+		require.NoError(e, c.Close(e.Context()))
+		resent := e.cluster.DeadLetters("G")[100].ID
+		_, err = admin.New(e.cluster.Client(e)).Resend(e.Context(), "G", resent)
+		require.NoError(e, err)
+
+		var next int64
+		took := roundTrips(func() {
+			for l, err := range admin.New(e.client()).DeadLetters(e.Context(), "G", admin.Range{}) {
+				require.NoError(e, err)
+				require.Equal(e, next, l.Offset)
+				require.Equal(e, l.ID == resent, l.Resent)
+				next++
+			}
+		})
+		require.EqualValues(e, letters, next)
+		require.Less(e, took, letters/5)
+	})
 }
 
 func TestTopicsShareTheRoundTripsOfTheDoctor(t *testing.T) {
