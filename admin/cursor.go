@@ -25,6 +25,7 @@ type cursor struct {
 	next, end int64     // the offsets that remain to be pulled
 	page      []*record // pulled, but not yet taken
 	damaged   []int64   // the offsets of damaged messages that were skipped, until damage is called
+	failure   error     // of a pull that was not needed yet; it counts when the page is used up
 
 	ahead   *cursorWindow // nil unless more than a page remains after the first
 	sharers int           // cursors that are read at the same time; 0: only this one
@@ -44,6 +45,14 @@ func damage(cursors ...*cursor) (err error) {
 		c.damaged = nil
 	}
 	return err
+}
+
+// damagePassed is [damage] for a reader that stops. It leaves out what was only pulled ahead.
+func damagePassed(cursors []*cursor) error {
+	for _, c := range cursors {
+		c.damaged = slices.DeleteFunc(c.damaged, func(offset int64) bool { return offset >= c.head() })
+	}
+	return damage(cursors...)
 }
 
 // openCursors returns cursors for all messages in the readable queues of one broker.
@@ -78,7 +87,10 @@ func (c *cursor) seek(ctx context.Context, to rocketmq.Position) (err error) {
 
 // fill pulls the next page if the last one is used up. The page stays empty at the end.
 func (c *cursor) fill(ctx context.Context) error {
-	for c.usedUp() {
+	for c.needsPull() {
+		if c.failure != nil {
+			return c.failure
+		}
 		if err := c.extend(ctx); err != nil {
 			return err
 		}
@@ -86,8 +98,16 @@ func (c *cursor) fill(ctx context.Context) error {
 	return nil
 }
 
-// usedUp reports whether the next record has yet to be pulled.
-func (c *cursor) usedUp() bool { return len(c.page) == 0 && c.next < c.end }
+// needsPull reports whether the page is used up before the end of the queue.
+func (c *cursor) needsPull() bool { return len(c.page) == 0 && c.next < c.end }
+
+// head returns the offset of the record that is taken next, or the end.
+func (c *cursor) head() int64 {
+	if len(c.page) > 0 {
+		return c.page[0].QueueOffset
+	}
+	return c.next
+}
 
 // extend appends the records of the next pull to the page.
 func (c *cursor) extend(ctx context.Context) error {
@@ -200,14 +220,20 @@ func (c *cursor) removed(ctx context.Context) bool {
 	return last >= 0 && last < c.queue.QueueID
 }
 
+// fillAll pulls the first pages of cursors that are read together.
+func fillAll(ctx context.Context, cursors []*cursor) error {
+	_, err := collect(ctx, cursors, func(ctx context.Context, c *cursor) ([]struct{}, error) {
+		c.sharers = len(cursors)
+		return nil, c.fill(ctx)
+	})
+	return err
+}
+
 // inOrder yields the records of some cursors in the order in which they were stored. It ends
 // after an error.
 func inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
 	return func(yield func(*record, error) bool) {
-		_, err := collect(ctx, cursors, func(ctx context.Context, c *cursor) ([]struct{}, error) {
-			c.sharers = len(cursors)
-			return nil, c.fill(ctx)
-		})
+		err := fillAll(ctx, cursors)
 		for left := slices.Clone(cursors); err == nil; {
 			if left = slices.DeleteFunc(left, func(c *cursor) bool { return len(c.page) == 0 }); len(left) == 0 {
 				return
@@ -218,7 +244,7 @@ func inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
 			if !yield(r, nil) {
 				return
 			}
-			if err = context.Cause(ctx); err == nil && c.usedUp() {
+			if err = context.Cause(ctx); err == nil && c.needsPull() {
 				err = refill(ctx, left)
 			}
 		}

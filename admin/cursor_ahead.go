@@ -11,7 +11,8 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
-// What is pulled ahead: messages for each cursor, and bytes for all that are read together.
+// What windows pull ahead: messages for each cursor, and bytes for all that are read together.
+// The pages of the cursors are extended up to half as many bytes again.
 const (
 	aheadMessages = 2000
 	aheadBytes    = 32 << 20
@@ -43,22 +44,23 @@ func (w *cursorWindow) Ready() {
 // OffsetReset implements [readahead.Reader]. A cursor does not follow the offsets of its group.
 func (w *cursorWindow) OffsetReset(int64) {}
 
-// refill fills the cursors that are used up. Meanwhile, those that are running low pull a page, too.
-// Otherwise each queue would make a reader of many wait for round trips of its own.
+// refill fills the cursor that needs a pull. Meanwhile, those that are running low pull a page, too.
+// Otherwise a read of many queues would wait for the pulls of one queue after the other.
 func refill(ctx context.Context, cursors []*cursor) error {
-	wanting := slices.DeleteFunc(slices.Clone(cursors), func(c *cursor) bool { return !c.usedUp() && !c.runsLow() })
+	wanting := slices.DeleteFunc(slices.Clone(cursors), func(c *cursor) bool { return !c.needsPull() && !c.runsLow() })
 	_, err := collect(ctx, wanting, func(ctx context.Context, c *cursor) ([]struct{}, error) {
-		if c.usedUp() {
+		if c.needsPull() {
 			return nil, c.fill(ctx)
 		}
-		return nil, c.extend(ctx)
+		c.failure = c.extend(ctx)
+		return nil, nil
 	})
 	return err
 }
 
-// runsLow reports whether the cursor has more to pull, and room for it.
+// runsLow reports whether the cursor should pull before its page is used up.
 func (c *cursor) runsLow() bool {
-	if c.proxied || c.next >= c.end || len(c.page) >= lowMessages {
+	if c.proxied || c.failure != nil || c.next >= c.end || len(c.page) >= lowMessages {
 		return false
 	}
 	var size int64

@@ -43,6 +43,10 @@ func (a *Client) DeadLetters(ctx context.Context, group string, s Range) iter.Se
 				if !yield(l, nil) {
 					return
 				}
+				if ctx.Err() != nil {
+					err = context.Cause(ctx)
+					break
+				}
 			}
 			if errors.Is(err, rocketmq.ErrNotFound) {
 				err = notFound("no dead letters of group %s were found", group)
@@ -63,10 +67,12 @@ func inBatches(records iter.Seq2[*record, error]) iter.Seq2[[]*record, error] {
 		var failure error
 		size := 1
 		for r, err := range records {
-			if failure = err; failure != nil {
+			if err != nil {
+				failure = err
 				break
 			}
-			if batch = append(batch, r); len(batch) < size {
+			batch = append(batch, r)
+			if len(batch) < size {
 				continue
 			}
 			if !yield(batch, nil) {
@@ -115,7 +121,7 @@ func (a *Client) describeLetters(ctx context.Context, group string, records []*r
 	return letters, nil
 }
 
-// findCopies sets skip in the letters that were resent, and err in those of which that cannot be told.
+// findCopies sets skip in the letters that were resent, and err if a lookup fails.
 func (a *Client) findCopies(ctx context.Context, group string, batch []*letter) {
 	run.Each(ctx, batch, func(ctx context.Context, l *letter) error {
 		l.skip, l.err = a.wasResent(ctx, group, l.record)

@@ -37,14 +37,6 @@ func (a *Client) newGapFinder(ctx context.Context, topic string, s Range, r *cli
 	})}
 }
 
-// head returns the offset of the record that is taken next, or the end.
-func (t *trail) head() int64 {
-	if len(t.page) > 0 {
-		return t.page[0].QueueOffset
-	}
-	return t.next
-}
-
 // inOrder yields the records of cursors in stored order, and reports the gaps between them.
 func (g *gapFinder) inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*record, error] {
 	return func(yield func(*record, error) bool) {
@@ -86,10 +78,7 @@ func (g *gapFinder) inOrder(ctx context.Context, cursors []*cursor) iter.Seq2[*r
 
 // start pulls the first pages, which show where the queues begin.
 func (g *gapFinder) start(ctx context.Context, cursors []*cursor) (trails []*trail, err error) {
-	if _, err := collect(ctx, cursors, func(ctx context.Context, c *cursor) ([]struct{}, error) {
-		c.sharers = len(cursors)
-		return nil, c.fill(ctx)
-	}); err != nil {
+	if err := fillAll(ctx, cursors); err != nil {
 		return nil, err
 	}
 	for _, c := range cursors {

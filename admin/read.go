@@ -261,11 +261,12 @@ func (a *Client) readRecords(ctx context.Context, topic string, s Range) iter.Se
 			all = a.newGapFinder(ctx, topic, s, route).inOrder(ctx, cursors)
 		}
 		for r, err := range s.selected(all) {
-			if none = nil; !yield(r, err) || err != nil {
+			none = nil
+			if !yield(r, err) || err != nil {
 				return
 			}
 		}
-		if skipped := damage(cursors...); skipped != nil && s.OnGap == nil {
+		if skipped := damagePassed(cursors); skipped != nil && s.OnGap == nil {
 			openErr = errors.Join(openErr, skipped)
 		}
 		if err := cmp.Or(openErr, none); err != nil {

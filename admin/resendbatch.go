@@ -15,8 +15,8 @@ import (
 // Brokers refuse batches for retry topics, so each copy is a request. A batch here is a number of
 // dead letters whose requests are on their way together.
 
-// maxResendBatch limits a batch. The first has one letter and each next one twice as many, so a
-// broker that returns the copies to the dead letters gets few.
+// maxResendBatch limits a batch, also of letters that are only looked up. The first has one letter
+// and each next one twice as many, so a broker that returns the copies to the dead letters gets few.
 const maxResendBatch = 64
 
 // letter is a dead letter on its way back to its group.

@@ -92,7 +92,7 @@ func (t *tail) run(ctx context.Context) error {
 			return nil
 		}
 	}
-	if err := damage(cursors...); err != nil && !t.yield(nil, err) {
+	if err := damagePassed(cursors); err != nil && !t.yield(nil, err) {
 		return nil
 	}
 	t.start(cursors)
