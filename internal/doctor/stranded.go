@@ -21,7 +21,7 @@ func (k *checkup) checkStranded(ctx context.Context) {
 			results = append(results, &result{group: d.Lag.Group})
 		}
 	}
-	errs := run.EachLimited(ctx, groupsAtOnce, results, func(ctx context.Context, r *result) (err error) {
+	errs := run.EachLimited(ctx, examinedAtOnce, results, func(ctx context.Context, r *result) (err error) {
 		r.queues, err = k.admin.StrandedRetries(ctx, r.group)
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -28,12 +29,11 @@ const (
 	// sampleFor is how long the filters of unlisted members are sampled. Each member of this SDK polls meanwhile.
 	sampleFor   = client.PollTime + time.Second
 	sampleEvery = 20 * time.Millisecond
-	// groupsAtOnce and topicsAtOnce limit what is examined at the same time.
-	groupsAtOnce = 32
-	topicsAtOnce = 32
+	// examinedAtOnce limits the groups or topics that are examined at the same time.
+	examinedAtOnce = 32
 )
 
-// poppedTopic is a topic that unlisted members receive.
+// poppedTopic is a topic that unlisted members may receive.
 type poppedTopic struct {
 	group, name string
 	broker      string    // one of its brokers
@@ -48,7 +48,17 @@ func (k *checkup) findUnlisted(ctx context.Context) {
 	for _, d := range k.Groups {
 		asked = append(asked, k.mayBePopped(d)...)
 	}
-	errs := run.EachLimited(ctx, topicsAtOnce, asked, k.askLastPop)
+	var silent sync.Map // the error of each broker that has timed out, so that its other topics do not wait, too
+	errs := run.EachLimited(ctx, examinedAtOnce, asked, func(ctx context.Context, t *poppedTopic) error {
+		if err, ok := silent.Load(t.broker); ok {
+			return err.(error)
+		}
+		err := k.askLastPop(ctx, t)
+		if errors.Is(err, rocketmq.ErrTimeout) {
+			silent.Store(t.broker, err)
+		}
+		return err
+	})
 	k.unlisted = map[string][]*poppedTopic{}
 	failed := map[string]bool{}
 	for i, t := range asked {
