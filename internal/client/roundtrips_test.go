@@ -19,6 +19,7 @@ import (
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/internal/doctor"
 	"github.com/gorocketmq/rocketmq/internal/wire"
+	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/rebalance"
 	"github.com/gorocketmq/rocketmq/selector"
 	"github.com/gorocketmq/rocketmq/testbroker"
@@ -320,6 +321,44 @@ func TestQueuesShareTheRoundTripsOfARead(t *testing.T) {
 	require.LessOrEqual(t, count(16), count(2)+2)
 }
 
+// The second queue is pulled ahead while the first is read. Its failure counts only where its messages are needed.
+func TestReadOutlastsAPullThatItDoesNotNeed(t *testing.T) {
+	const perQueue = 300
+	withFarCluster(t, 0, func(e farCluster) {
+		e.cluster.CreateTopic("T", 2)
+		p := newProducer(e.T, e.cluster.Client(e))
+		for id := range 2 {
+			for range perQueue {
+				_, err := p.Send(e.Context(), &rocketmq.Message{Topic: "T", Body: []byte("m")}, producer.To(rocketmq.Queue{Topic: "T", Broker: "broker-a", ID: id}))
+				require.NoError(e, err)
+			}
+			time.Sleep(time.Minute)
+		}
+		e.cluster.On(testbroker.PullMessage).Where(func(c *testbroker.Call) bool {
+			id, _ := c.Field("queueId")
+			offset, _ := c.Field("queueOffset")
+			return id == "1" && offset != "0"
+		}).Reply(rocketmq.CodeSystemError, "broken")
+		read := func(s admin.Range) (n int, _ error) {
+			for _, err := range admin.New(e.client()).Read(e.Context(), "T", s) {
+				if err != nil {
+					return n, err
+				}
+				n++
+			}
+			return n, nil
+		}
+
+		n, err := read(admin.Range{Until: time.Now().Add(-90 * time.Second)})
+		require.NoError(e, err)
+		require.Equal(e, perQueue, n)
+
+		n, err = read(admin.Range{})
+		require.ErrorContains(e, err, "broken")
+		require.Greater(e, n, perQueue)
+	}, testbroker.Apache("5.3.3"))
+}
+
 func TestDeadLettersShareTheRoundTripsOfTheirList(t *testing.T) {
 	const topics, letters = 25, 25 * farQueues
 	withFarCluster(t, topics, func(e farCluster) {
@@ -388,18 +427,25 @@ func TestTopicsShareTheOffsetTableOfAnOldBroker(t *testing.T) {
 			require.Empty(e, e.handled)
 		}, testbroker.Apache("4.9.7"))
 	})
-	t.Run("a known group is not taken for new after a timeout", func(t *testing.T) {
-		withFarCluster(t, 1, func(e farCluster) {
-			e.fill() // for the queues of the second broker
-			known := rocketmq.Queue{Broker: "broker-a"}
-			_, err := admin.New(e.cluster.Client(e)).ResetOffset(e.Context(), "G", "T0", rocketmq.AtOffset(0), known)
-			require.NoError(e, err)
-			e.cluster.On(table).Server("broker-a").Times(4).Drop()
-			e.push(strict)
-			time.Sleep(time.Minute)
-			require.Len(e, e.handled, 2*farQueues)
-		}, testbroker.Apache("4.9.7"), testbroker.Brokers(2))
-	})
+	faults := map[string]func(*testbroker.Rule) *testbroker.Handle{
+		"a timeout":         (*testbroker.Rule).Drop,
+		"a lost connection": (*testbroker.Rule).Disconnect,
+		"a refusal as busy": func(r *testbroker.Rule) *testbroker.Handle { return r.Reply(rocketmq.CodeSystemBusy, "busy") },
+	}
+	for name, fault := range faults {
+		t.Run("a known group is not taken for new after "+name, func(t *testing.T) {
+			withFarCluster(t, 1, func(e farCluster) {
+				e.fill() // for the queues of the second broker
+				known := rocketmq.Queue{Broker: "broker-a"}
+				_, err := admin.New(e.cluster.Client(e)).ResetOffset(e.Context(), "G", "T0", rocketmq.AtOffset(0), known)
+				require.NoError(e, err)
+				fault(e.cluster.On(table).Server("broker-a").Times(4))
+				e.push(strict)
+				time.Sleep(time.Minute)
+				require.Len(e, e.handled, 2*farQueues)
+			}, testbroker.Apache("4.9.7"), testbroker.Brokers(2))
+		})
+	}
 }
 
 // A member that starts its group at the end stores that in the queues of other members, too.

@@ -199,6 +199,7 @@ func (t *Topic) startAll(ctx context.Context) {
 	})
 }
 
+// startEach has a timeout of its own, so that a lost response leaves time for the queues of the next call.
 func (t *Topic) startEach(ctx context.Context, queues []rocketmq.Queue) {
 	ctx, cancel := context.WithTimeout(ctx, t.rt.RequestTimeout())
 	defer cancel()

@@ -17,6 +17,7 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 const (
@@ -235,13 +236,14 @@ func (t *Topic) AssumeAge(age Age) {
 }
 
 // anyOffset reports whether the group has an offset in a queue of a route. It adds the brokers that do not respond to silent.
-// It fails if it has found none, and the offset table of a broker that does respond is late: the next attempt can tell.
+// If it finds none, and a broker that has just responded is too slow or too busy to send its offset table, it fails.
 func (t *Topic) anyOffset(ctx context.Context, route *client.Route, silent *groupcheck.SilentBrokers) (bool, error) {
 	searching, stop := context.WithCancel(ctx)
 	defer stop()
 	limited, cancel := context.WithTimeout(searching, max(StartLimit, t.rt.RequestTimeout()/3))
 	defer cancel()
-	var found, tableLate atomic.Bool
+	var found atomic.Bool
+	var tableErr atomic.Pointer[error]
 	t.eachBroker(limited, route, func(ctx context.Context, broker string, queues []rocketmq.Queue) {
 		var askedTable atomic.Bool // The table of a broker has all of its queues.
 		run.EachLimited(ctx, parallelRequests, queues, func(ctx context.Context, q rocketmq.Queue) error {
@@ -252,8 +254,9 @@ func (t *Topic) anyOffset(ctx context.Context, route *client.Route, silent *grou
 			silent.Record(broker, err) // A broker that cannot be asked says nothing about the group.
 			stored := committed.State == Stored
 			if committed.State == ZeroOrMissing && !askedTable.Swap(true) {
-				if _, err := t.askTable(searching, q); errors.Is(err, context.DeadlineExceeded) {
-					tableLate.Store(true)
+				// The table is large, so it gets the whole timeout of a request.
+				if _, err := t.askTable(searching, q); client.BrokerAway(err) || refusedWith(err, rocketmq.Code(wire.RespSystemBusy)) {
+					tableErr.Store(&err)
 				}
 				stored = slices.ContainsFunc(queues, t.isStored)
 			}
@@ -264,8 +267,8 @@ func (t *Topic) anyOffset(ctx context.Context, route *client.Route, silent *grou
 			return nil
 		})
 	})
-	if tableLate.Load() && !found.Load() {
-		return false, fmt.Errorf("stored offsets of topic %q: %w", t.cfg.Name, client.ErrTimeout)
+	if err := tableErr.Load(); err != nil && !found.Load() {
+		return false, fmt.Errorf("stored offsets of topic %q: %w", t.cfg.Name, *err)
 	}
 	return found.Load(), nil
 }
