@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
+	"github.com/gorocketmq/rocketmq/admin"
 	"github.com/gorocketmq/rocketmq/consumer"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -134,6 +135,9 @@ func (d *ours) startConsumer(nameServer, group string, workers int, got func([]b
 		c, err = consumer.NewOrdered(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, append(tuning, byKey)...), earliest)
 	case d.w.Via != "": // the group has offsets
 		c, err = consumer.NewPush(d.cl, group, consumer.Subscribe(d.w.topic(), wanted, handler, tuning...))
+	case d.w.Read:
+		d.start(func(ctx context.Context) error { return d.read(ctx, got) })
+		return nil
 	case d.w.Pop:
 		opts := []consumer.PopOption{earliest}
 		for _, topic := range d.w.topics() {
@@ -151,6 +155,19 @@ func (d *ours) startConsumer(nameServer, group string, workers int, got func([]b
 		return err
 	}
 	d.start(c.Run)
+	return nil
+}
+
+func (d *ours) read(ctx context.Context, got func([]byte)) error {
+	for m, err := range admin.New(d.cl).Read(ctx, d.w.topic(), admin.Range{}) {
+		if ctx.Err() != nil { // stop has come right after the last message
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		got(m.Body)
+	}
 	return nil
 }
 

@@ -47,6 +47,7 @@ type workload struct {
 	Topics  int     // send, async, member, store: the messages are spread over this many topics, named after Topic; 0 means one
 	Singly  bool    // store: each message has a send of its own, so large bodies are compressed and queues fill evenly
 	Pop     bool    // member: our client uses Pop
+	Read    bool    // member: our client uses admin.Client.Read, as rmq topic export does
 	Closes  bool    // member: the close is measured
 
 	Topic    string // empty means the default
