@@ -114,7 +114,7 @@ func (c *cursor) extend(ctx context.Context) error {
 	from := c.next
 	page, err := c.nextPage(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("reading queue %s at offset %d: %w", queueOf(c.rt, c.queue), from, err)
 	}
 	if c.next <= from {
 		return fmt.Errorf("queue %s does not continue after offset %d", queueOf(c.rt, c.queue), from)

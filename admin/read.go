@@ -224,9 +224,10 @@ func (s Range) selected(all iter.Seq2[*record, error]) iter.Seq2[*record, error]
 // which they were stored. It changes the offsets of no group.
 //
 // An error is the last item. It is [rocketmq.ErrNotFound] if the range has no messages. If some
-// brokers cannot be reached, a [PartialError] follows the messages of the others. Messages that
-// are damaged in a broker's store are skipped, as are queues that can only be written. The error
-// after the others names them.
+// brokers cannot be reached at the start, a [PartialError] follows the messages of the others. A broker
+// that fails later ends the loop for all queues, which keeps the order. Messages that are damaged in
+// a broker's store are skipped, as are queues that can only be written. The error after the others
+// names them.
 func (a *Client) Read(ctx context.Context, topic string, s Range) iter.Seq2[*rocketmq.MessageView, error] {
 	return func(yield func(*rocketmq.MessageView, error) bool) {
 		for r, err := range a.readRecords(ctx, topic, s) {

@@ -355,6 +355,7 @@ func TestReadOutlastsAPullThatItDoesNotNeed(t *testing.T) {
 
 		n, err = read(admin.Range{})
 		require.ErrorContains(e, err, "broken")
+		require.ErrorContains(e, err, "broker-a/1")
 		require.Greater(e, n, perQueue)
 	}, testbroker.Apache("5.3.3"))
 }
