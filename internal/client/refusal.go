@@ -81,8 +81,10 @@ func (r *Runtime) BrokerError(request int32, addr string, code int32, remark str
 	switch {
 	case !r.IsProxy(addr), r.IsLink(addr):
 	case code == wire.RespRequestCodeNotSupported:
+		// Without a master, the proxy forwards to a name server, which does not know the request type.
+		noMaster := forwarded(request) && strings.Contains(remark, "request type")
 		remark = notThroughProxy
-		if forwarded(request) { // to a name server, which is what the proxy does without a master
+		if noMaster {
 			code, remark = wire.RespServiceNotAvailable, "the broker has no master, and Apache's proxy does not use replicas"
 		}
 	case code == wire.RespNotLeaderForQueue:
