@@ -134,7 +134,7 @@ type StuckInfo struct {
 	Cached    int       // how many of them are in memory
 	InFlight  int       // how many of them are being handled or wait for a retry
 	Err       error     // with StuckSuspended or StuckPostponed the error of the handler, otherwise why the last pull or lock request did; may be nil
-	Key       string    // with consumer.ByKey, that of the first unfinished message
+	Key       string    // of the first unfinished message, with consumer.ByKey or consumer.PerKey
 }
 
 // String describes the queue on one line.

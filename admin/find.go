@@ -55,7 +55,7 @@ func (r *record) originID() string {
 
 // originTopic returns the topic to which a retry or dead letter was first sent, or "".
 func (r *record) originTopic() string {
-	origin := cmp.Or(r.Properties.Text(wire.PropRetryTopic), r.Properties.Text(wire.PropDeadLetterTopic))
+	origin := cmp.Or(r.Properties.Text(wire.PropMovedFrom), r.Properties.Text(wire.PropRetryTopic), r.Properties.Text(wire.PropDeadLetterTopic))
 	if group, dead := strings.CutPrefix(r.destination(), wire.DLQPrefix); dead {
 		return wire.PopNormalTopic(group, origin)
 	}

@@ -110,7 +110,7 @@ type cost struct {
 
 // consumeCanned handles at least n messages of size bytes. Tags are checked, properties
 // are not read. The broker runs in the same process, so its cost is included.
-func consumeCanned(tb testing.TB, size int, n int64) cost {
+func consumeCanned(tb testing.TB, size int, n int64, opts ...consumer.SubscribeOption) cost {
 	tb.Helper()
 	c := newCannedBroker(tb, size)
 	cl, err := rocketmq.NewClient(rocketmq.WithNameServers(c.addr))
@@ -126,7 +126,7 @@ func consumeCanned(tb testing.TB, size int, n int64) cost {
 				finish()
 			}
 			return nil
-		})))
+		}), opts...))
 	require.NoError(tb, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	result := make(chan error, 1)
@@ -155,6 +155,19 @@ func BenchmarkConsume(b *testing.B) {
 			b.ReportMetric(float64(c.bytes)/n, "B/msg")
 		})
 	}
+}
+
+// BenchmarkConsumePerKey has 10,000 keys, and is otherwise like BenchmarkConsume.
+func BenchmarkConsumePerKey(b *testing.B) {
+	keys := make([]string, 10_000)
+	for i := range keys {
+		keys[i] = fmt.Sprint("seller-", i)
+	}
+	c := consumeCanned(b, 200, int64(b.N), consumer.PerKeyFunc(1, func(m *rocketmq.MessageView) string {
+		return keys[(int(m.Offset)*7+m.Queue.ID)%len(keys)]
+	}))
+	b.ReportMetric(float64(c.took.Nanoseconds())/float64(c.messages), "ns/op")
+	b.ReportMetric(float64(c.mallocs)/float64(c.messages), "allocs/msg")
 }
 
 // receiveCanned receives at least n messages with a Simple consumer, 32 at a time,

@@ -14,11 +14,10 @@ import (
 // So it keeps its place in its queue: it waits for all earlier messages, and all later ones wait for it.
 //
 // A message with a key that fails or hangs holds back only its key. The other keys of its queue go on until
-// they are [Span] offsets ahead of it, or the cache is full ([CacheMessages], [CacheBytes]). Health
+// they are [Span] offsets ahead of it, or the queue has reached [CacheBytes]. Health
 // then shows [StateWaitingForKey]. The committed offset stays at the first unfinished message, so
 // after a crash the messages that were ahead are handled again, in the order of their keys. To keep a queue
-// going while a key is retried, set Span above the number of messages that the queue gets in that time, and
-// CacheMessages above the number that the key gets.
+// going while a key is retried, set Span above the number of messages that the queue gets in that time.
 //
 // Keys finish out of order, but a queue has one offset. So before the consumer closes or gives a queue away, it
 // finishes the messages that others have overtaken, and the next owner repeats nothing. It starts such calls for three quarters of
@@ -45,8 +44,9 @@ func ByKeyFunc(key func(m *rocketmq.MessageView) string) SubscribeOption {
 }
 
 // checkOrder reports subscriptions that do not fit the order of the consumer.
-func (c *config) checkOrder(k kind, ordered bool) {
+func (c *config) checkOrder(k kind, ordered, broadcast bool) {
 	for _, s := range c.subs {
+		c.checkPerKey(s, ordered, broadcast)
 		c.checkBatchWait(s.topic, s.set, ordered)
 		if s.set.ByKey && k != kindOrdered {
 			c.fault("ByKey", "topic %q: only a consumer of NewOrdered keeps the order of keys", s.topic)

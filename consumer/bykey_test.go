@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/test/logtest"
 	"github.com/gorocketmq/rocketmq/internal/test/slow"
 	"github.com/gorocketmq/rocketmq/producer"
 	"github.com/gorocketmq/rocketmq/selector"
@@ -410,4 +412,31 @@ func TestCompressedWithCacheLimit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Other keys pass more messages of one key than CacheMessages. The warning has what an operator needs.
+func TestByKeyStopsOnlyAtTheSpan(t *testing.T) {
+	slow.Test(t)
+	virtual(t, 1, func(t *testing.T, b *testbroker.Cluster) {
+		var log logtest.Log
+		var got received
+		start(t, newOrdered(t, b.Client(t, rocketmq.WithLogger(log.Logger(slog.LevelWarn))),
+			subscribeT(func(ctx context.Context, m *rocketmq.MessageView) error {
+				if m.ShardingKey == "failing" {
+					return errRandom
+				}
+				return got.handle(ctx, m)
+			}, consumer.ByKey())))
+		failing := func(int) string { return "failing" }
+		sendKeyed(t, b, 1500, failing)
+		sendKeyed(t, b, 40, modulo(40))
+		time.Sleep(time.Second)
+		require.Equal(t, 40, got.count())
+
+		sendKeyed(t, b, 1000, failing)
+		time.Sleep(10 * time.Second)
+		sendKeyed(t, b, 460, failing)
+		time.Sleep(time.Minute)
+		require.Len(t, log.Lines("queue is stuck", "key=failing", "lag=3000", "raise=consumer.Span"), 1, log.String())
+	})
 }

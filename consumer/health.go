@@ -22,6 +22,10 @@ type Health struct {
 	// Failing has the topics of which all messages have failed lately. Unordered messages leave their
 	// queue when they fail, so no lag shows that.
 	Failing []FailingTopic
+	// HeldBack has the keys that have all the calls which [PerKey] allows, with the number of their messages that wait in memory.
+	HeldBack map[string]int
+	// Moved counts, for each subscribed topic with [Overflow], the messages that this member has moved.
+	Moved map[string]int64
 }
 
 // A FailingTopic is a topic whose messages fail one after the other. One success ends that.
@@ -50,7 +54,8 @@ const (
 	StateWaitingForLock    QueueState = "waiting for lock"    // another member still has the lock
 	StateLockLost          QueueState = "lock lost"           // another member has the lock, or it could not be renewed
 	StateWaitingForHandler QueueState = "waiting for handler" // a call from before the lock was lost, or the offset moved, has not returned
-	// StateWaitingForKey means, with [ByKey], that calls are free but no message can begin: all cached
+
+	// StateWaitingForKey means, with [ByKey] or [PerKey], that calls are free but no message can begin: all cached
 	// ones wait for others of their key, and the cache or the [Span] allows no more. See [QueueHealth.Key].
 	StateWaitingForKey QueueState = "waiting for key"
 )
@@ -79,7 +84,7 @@ type QueueHealth struct {
 	// LagUnknown says that Lag is only a lower bound: the master of the queue does not
 	// answer, or the queue has not been pulled in the last 30 s.
 	LagUnknown bool
-	// Key is, with [ByKey], the key of the message at Committed. SuspendedUntil is then about this key.
+	// Key is, with [ByKey] or [PerKey], the key of the message at Committed. With ByKey, SuspendedUntil is about this key.
 	Key string
 	// FailingKeys is, with [ByKey], the number of keys that wait after a failure.
 	FailingKeys int
@@ -116,6 +121,7 @@ func (m *member) Health() Health {
 	for _, t := range m.c.FailingTopics() {
 		h.Failing = append(h.Failing, FailingTopic(t))
 	}
+	h.HeldBack, h.Moved = m.c.SlowKeys()
 	return h
 }
 

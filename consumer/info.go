@@ -10,7 +10,7 @@ import (
 // Info describes a consumer that calls handlers. Names have no namespace.
 type Info struct {
 	Group     string
-	Topics    []string // that are subscribed; must not be changed
+	Topics    []string // that are subscribed, and their overflow topics; must not be changed
 	Ordered   bool     // true for an [Ordered], a [Streams], or a [Pop] with [InOrder]
 	Broadcast bool
 }

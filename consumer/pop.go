@@ -30,7 +30,7 @@ import (
 //     gRPC, the message comes until the proxy makes a dead letter. [InOrder] has no last calls.
 //   - A failed message is hidden until its retry, which Apache's brokers may deliver some seconds late; see [RetryAfter].
 //   - Without [InOrder], brokers do not tell it of a reset, so a reset does not end its running calls.
-//   - [CacheMessages] and [CacheBytes] apply to the whole topic. [Span] does not apply.
+//   - [CacheMessages] and [CacheBytes] apply to the whole topic. [Span] only applies with [PerKey].
 //     It takes no messages from a broker that is behind with its acknowledgements.
 //   - Health has one entry for each subscribed topic, with the queue ID -1 and no broker. Its Committed is 0,
 //     and its Lag includes the messages that any member of the group may still get.

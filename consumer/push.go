@@ -99,6 +99,7 @@ const (
 
 // member is what [Push], [Ordered], [Pop] and [Streams] have in common.
 type member struct {
+	inside
 	kind   kind
 	group  string
 	handle *bridge.Handle
@@ -117,10 +118,13 @@ type member struct {
 	err     error         // what Ready returns from then on
 }
 
+// inside lets package topology ask for the overflow topics. The alias keeps the field unexported.
+type inside = consume.Inside
+
 func (m *member) init(c *rocketmq.Client, group string, cfg *config, k kind) error {
 	m.kind = k
 	ordered := k == kindOrdered || cfg.inOrder
-	cfg.checkOrder(k, ordered)
+	cfg.checkOrder(k, ordered, cfg.store != nil)
 	if c == nil {
 		return errNoClient
 	}
@@ -179,6 +183,7 @@ func (c *config) needsRemoting(ordered bool) error {
 func (m *member) newInner(cfg *config) error {
 	hc := consume.HandlerConfig{
 		Config:        cfg.common(m.handle, m.group),
+		Handle:        m.handle,
 		Subscriptions: cfg.subscriptions(), Defaults: defaultSettings(), Classify: classify, MaxAttempts: cfg.attempts, HandlerTimeout: cfg.timeout,
 		DrainTimeout: cfg.drain, StuckAfter: cfg.stuckAfter, Backoff: cfg.backoff, Reasons: !cfg.noReasons,
 		Invisible: cfg.invisible, Unsupported: cfg.needsRemoting(m.Info().Ordered), RetryUndecodable: cfg.retryUndecodable,
@@ -198,6 +203,7 @@ func (m *member) newInner(cfg *config) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", rocketmq.ErrInvalidOption, err)
 	}
+	m.inside = consume.Hide(m.c)
 	return nil
 }
 

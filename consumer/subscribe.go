@@ -131,7 +131,7 @@ func FromQueues(queues ...rocketmq.Queue) LitePullOption {
 //
 // If the member has several queues of the topic, or the group's retry queue, a single
 // queue gets at most three quarters of the calls. So a queue whose handlers hang does not
-// stop the others. That does not apply with [BatchWait], whose calls mix the queues.
+// stop the others. That does not apply with [BatchWait], whose calls mix the queues, or to the keys of [PerKey].
 func Concurrency(n int) TuneOption {
 	return setting(func(s *consume.Settings) { s.Concurrency = n })
 }
@@ -142,7 +142,7 @@ func Concurrency(n int) TuneOption {
 func Batch(n int) TuneOption { return setting(func(s *consume.Settings) { s.Batch = n }) }
 
 // BatchWait lets a [Batch] fill with the messages of all queues, and with retries. A call begins when its batch is full, or when
-// its oldest message has waited for d. The default, 0, does not wait. It needs Batch, and consumers that keep an order refuse it.
+// its oldest message has waited for d. The default, 0, does not wait. It needs Batch, and is refused with an order or [PerKey].
 //
 // A call also begins when a cache is too full to get more, so leave [CacheMessages] at least as large as the batch.
 // A [Pop] has one cache for the topic, so it needs a multiple for several full calls at once.
@@ -166,6 +166,8 @@ func (c *config) checkBatchWait(topic string, s consume.Settings, ordered bool) 
 	c.duration("BatchWait", s.BatchWait)
 	if ordered {
 		c.fault("BatchWait", "topic %q: a consumer that keeps an order cannot fill a batch across queues", topic)
+	} else if s.PerKey != nil {
+		c.fault("BatchWait", "topic %q: with PerKey a call has one key, so it cannot fill across keys", topic)
 	}
 }
 
@@ -174,6 +176,8 @@ func (c *config) checkBatchWait(topic string, s consume.Settings, ordered bool) 
 // pulled while it has more. The default is 1000; one pull may exceed it. Pulls that are sent ahead
 // count, too, so this is also the most that a queue delivers in one round trip to its broker. Raise it
 // if your brokers are far away. With a filter, such pulls transfer some messages twice, but none is handled twice.
+//
+// With [ByKey] or [PerKey], a value below [Span] has no effect, so that one key does not stop the others earlier.
 func CacheMessages(n int) CacheOption {
 	return setting(func(s *consume.Settings) { s.CacheMessages = n })
 }
@@ -190,7 +194,7 @@ func CacheBytes(n int) CacheOption {
 // Span is how far handlers may get ahead of a queue's first message that is not done, in
 // offsets; one pull may exceed it. After a crash all of it may be handled again. The default is 2000, like
 // consumeConcurrentlyMaxSpan of Java's client. It has no effect on an [Ordered]
-// consumer without [ByKey], and none on a [Pop].
+// consumer without [ByKey], and none on a [Pop] without [PerKey].
 func Span(offsets int) TuneOption {
 	return setting(func(s *consume.Settings) { s.Span = offsets })
 }

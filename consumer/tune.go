@@ -19,7 +19,7 @@ import (
 func (m *member) Subscribe(topic string, e selector.Expr, h Handler, opts ...SubscribeOption) error {
 	c := &config{wrapping: m.wrap, relaxed: m.handle.Relaxed}
 	Subscribe(topic, e, h, opts...).applyPush(c)
-	c.checkOrder(m.kind, m.Info().Ordered)
+	c.checkOrder(m.kind, m.Info().Ordered, m.Info().Broadcast)
 	if c.faults == nil {
 		c.attachHandlers(m)
 		c.wrapHandlers()

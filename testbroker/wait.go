@@ -100,7 +100,7 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 // WaitConsumed waits until a group has finished n messages of a topic in
 // total, that is, until its committed offsets add up to n. Messages that
 // failed and will be retried count as finished, and so do messages that the
-// group's subscription skips. Push consumers are made to commit at once;
+// group's subscription skips or consumer.Overflow has moved. Push consumers are made to commit at once;
 // consumers that commit manually have to do it. Consumers that broadcast do
 // not commit. With [Chaos], messages with the same id count once, when all of them are finished.
 //
@@ -108,7 +108,7 @@ func (c *Cluster) awaitConsumers(ctx context.Context, group string) {
 // gives up after 30 seconds, or after ten minutes with [Virtual].
 //
 // For a consumer.Pop, and for handlers over gRPC whose client has [Cluster.ClientOptions], a message is finished when its
-// handler has succeeded or it is a dead letter, and the clock of [ManualClock] is moved to its retries. For a consumer.Streams, the
+// handler has succeeded, or it is moved or a dead letter, and the clock of [ManualClock] is moved to its retries. For a consumer.Streams, the
 // lite topics that it follows count.
 func (c *Cluster) WaitConsumed(ctx context.Context, group, topic string, n int) error {
 	return c.cfg.run.Wait(ctx, explore.Finishing, nil, func(ctx context.Context) error { return c.waitConsumed(ctx, group, topic, n) })

@@ -80,6 +80,16 @@ const (
 	PropTraceContext         = "TRACE_CONTEXT"
 )
 
+// The properties of a copy in an overflow topic. Retries and dead letters of the copy keep the first two.
+const (
+	PropMovedFrom     = "__MOVED_FROM"     // the original topic
+	PropMovedBy       = "__MOVED_BY"       // the group whose message it is
+	PropMovedAttempts = "__MOVED_ATTEMPTS" // before the move, if there were any
+	PropMovedBorn     = "__MOVED_BORN"     // when the original was sent, in ms since 1970
+	// PropMovedPrefix precedes the names of the original's properties that servers would act on or refuse.
+	PropMovedPrefix = "__MOVED."
+)
+
 // MsgTypeReply is the message type of the answer to a request.
 const MsgTypeReply = "reply"
 
@@ -124,8 +134,9 @@ func IsSystemProperty(name string, get func(name string) string) bool {
 	case PropShardingKey, PropTransactionID, PropTranCheckTimes, PropCheckImmunitySeconds,
 		PropTranPreparedOffset, PropInnerNum, PropInnerBase, PropForwardQueueID, PropRedirect,
 		PropInnerMultiDispatch, PropUnclaimedTimes, PropDecodeFailure, PropDeadLetterReason, PropDeadLetterUnordered, PropOriginGroup,
-		PropDeadLetterTopic, PropTransactionGroup, PropTransactionTables, PropRetryWait:
+		PropDeadLetterTopic, PropTransactionGroup, PropTransactionTables, PropRetryWait,
+		PropMovedFrom, PropMovedBy, PropMovedAttempts, PropMovedBorn:
 		return true
 	}
-	return IsReservedProperty(name) || strings.HasPrefix(name, PropTransientPrefix)
+	return IsReservedProperty(name) || strings.HasPrefix(name, PropMovedPrefix) || strings.HasPrefix(name, PropTransientPrefix)
 }

@@ -47,10 +47,14 @@ func (s *sizing) halve() { s.halves /= 2 }
 // adjust is called for each page that the reader gets. In one round trip the depth doubles if the
 // reader will soon have nothing to do. It halves if pulls queue, or the reader has enough for that time.
 func (s *sizing) adjust(p *Page, room Room) {
+	toDo := room.Messages
+	if room.Idle {
+		toDo = 0
+	}
 	switch depth := int64(s.depth()); {
-	case p.Took > 2*s.fastest+queueing, room.Messages > (depth+1)*s.usual.messages:
+	case p.Took > 2*s.fastest+queueing, toDo > (depth+1)*s.usual.messages:
 		s.halves = max(s.halves-1, 0)
-	case room.Messages <= (depth/2+1)*s.usual.messages:
+	case toDo <= (depth/2+1)*s.usual.messages:
 		s.halves = min(s.halves+2, 2*maxDepth)
 	}
 }

@@ -44,6 +44,7 @@ type Room struct {
 	Messages, Bytes       int64 // in the cache
 	MaxMessages, MaxBytes int64
 	MaxPage               int64 // messages that one pull may ask for
+	Idle                  bool  // the reader could do more, although it has Messages
 }
 
 // Conn takes the pulls of a window: a [remoting.Conn], or the [client.SpareConns] of a proxy.

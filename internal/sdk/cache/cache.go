@@ -5,12 +5,14 @@
 package cache
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/budget"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 )
@@ -40,6 +42,7 @@ type Cache struct {
 	mu       sync.Mutex // guards all below
 	pages    []*Page    // in the order of their arrival
 	next     int64
+	passed   int64 // see Pass
 	received int64
 	doneEnd  int64 // the offset after the latest page that is finished
 	doneAt   time.Time
@@ -138,7 +141,42 @@ func (c *Cache) TooWide() bool {
 	span := c.Limits.Span.Load()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return span > 0 && c.next-c.lowestLocked() > span
+	return span > 0 && c.next-max(c.lowestLocked(), c.passed) > span
+}
+
+// Pass lets the span count from an offset, although earlier messages are unfinished. The caller has recorded which ones are not.
+func (c *Cache) Pass(offset int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.passed = offset
+}
+
+// FirstWaiting returns the offset of the first message that has neither begun nor finished, or [Cache.Next]. ahead is
+// how far that is from where the span counts.
+func (c *Cache) FirstWaiting() (offset, ahead int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	offset = c.next
+	for _, p := range c.pages {
+		if i := p.firstWaiting(); i < len(p.views) {
+			offset = p.views[i].Offset
+			break
+		}
+	}
+	return offset, offset - max(c.lowestLocked(), c.passed)
+}
+
+// Waits reports whether the cache has a message at an offset that has neither begun nor finished.
+func (c *Cache) Waits(offset int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.pages {
+		i, found := slices.BinarySearchFunc(p.Views, offset, func(v *rocketmq.MessageView, offset int64) int { return cmp.Compare(v.Offset, offset) })
+		if found {
+			return !p.Begun(i) && !p.Finished(i)
+		}
+	}
+	return false
 }
 
 // Next returns the offset that follows the messages.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/bits"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -31,7 +32,6 @@ type Page struct {
 
 	views []rocketmq.MessageView
 	meta  []Meta
-	keys  atomic.Pointer[[]string]
 	large atomic.Pointer[[]atomic.Int32] // see LargeSize; usually nil
 	bits  []atomic.Uint64                // one bit for each message that is done, then one for each that is begun
 	small [2]atomic.Uint64
@@ -40,6 +40,9 @@ type Page struct {
 
 	anyEncoded bool
 	charge     atomic.Int64 // what it holds of the budget
+
+	keysMu sync.Mutex // guards keys
+	keys   []string
 }
 
 // Meta is what a consumer needs to know about a message, and the application does not.
@@ -100,15 +103,26 @@ func (p *Page) Without(dropped func(offset int64) bool) *Page {
 // Message returns message i as it has arrived.
 func (p *Page) Message(i int) Message { return Message{p, i, &p.views[i]} }
 
-// SetKeys notes the keys by which the messages are ordered.
-func (p *Page) SetKeys(keys []string) { p.keys.Store(&keys) }
-
-// Key returns the key of message i, false if SetKeys has not been called.
-func (p *Page) Key(i int) (string, bool) {
-	if keys := p.keys.Load(); keys != nil {
-		return (*keys)[i], true
+// SetKeys notes the keys by which some messages are sorted. index returns their places in the page.
+func (p *Page) SetKeys(keys []string, index func(int) int) {
+	p.keysMu.Lock()
+	defer p.keysMu.Unlock()
+	if p.keys == nil {
+		p.keys = make([]string, len(p.views))
 	}
-	return "", false
+	for i, key := range keys {
+		p.keys[index(i)] = key
+	}
+}
+
+// Key returns the key of message i, which is empty until it is set. It returns false if SetKeys has not been called.
+func (p *Page) Key(i int) (string, bool) {
+	p.keysMu.Lock()
+	defer p.keysMu.Unlock()
+	if p.keys == nil {
+		return "", false
+	}
+	return p.keys[i], true
 }
 
 // NeedsDecoding reports whether message i is delivered as the result of Open.
@@ -213,4 +227,15 @@ func (p *Page) Lowest() int {
 		}
 	}
 	return len(done) * 64
+}
+
+// firstWaiting is like Lowest, but also leaves out the messages that have begun.
+func (p *Page) firstWaiting() int {
+	words := len(p.bits) / 2
+	for w := range words {
+		if waiting := ^(p.bits[w].Load() | p.bits[words+w].Load()); waiting != 0 {
+			return w*64 + bits.TrailingZeros64(waiting)
+		}
+	}
+	return words * 64
 }

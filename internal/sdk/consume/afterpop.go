@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -37,7 +38,7 @@ func (c *HandlerConsumer) findPopRetries(ctx context.Context) {
 			}
 			for _, name := range wire.PopRetryTopics(c.Group(), t.wireName) {
 				if !t.retry && !known[name] && c.hasOffsetIn(ctx, name) {
-					c.addPopRetries(t, name)
+					c.addPopRetries(cmp.Or(t.origin, t), name)
 				}
 			}
 		}
@@ -106,14 +107,9 @@ func (c *HandlerConsumer) addPopRetries(origin *topic, name string) {
 	}
 }
 
-// popRetriesOf returns the retry topics of POP that are pulled for a subscription.
-func (c *core) popRetriesOf(origin *topic) []*topic {
-	return slices.DeleteFunc(slices.Clone(c.topics.all()), func(t *topic) bool { return t.origin != origin })
-}
-
 // restoreOrigin gives the messages of a retry topic of POP their original topic, which brokers do not store.
 func (t *topic) restoreOrigin(p *cache.Page) {
-	if t.origin == nil || p == nil {
+	if !t.retry || t.origin == nil || p == nil {
 		return
 	}
 	for _, v := range p.Views {

@@ -72,6 +72,9 @@ func (b *balanced) assign(ctx context.Context, t *topic) (*assignment, error) {
 	t.otherMembers.Store(&others)
 	b.c.leases.Join(&t.leases, queues)
 	a := &assignment{again: again, shared: len(others) > 0}
+	if t.isOverflow() { // A member without the option would leave its share unread.
+		members = t.division.readers.Among(ctx, b.c.member, route, members)
+	}
 	if len(queues) > 0 && len(members) > 0 {
 		alloc.SortMembers(members)
 		// A broker lists a member once for each of its connections: twice while it has

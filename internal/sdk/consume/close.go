@@ -127,6 +127,9 @@ func (c *HandlerConsumer) shutDown(ctx context.Context) error {
 	last, cancel := c.lastRequests(ctx, began)
 	defer cancel()
 	errs := []error{c.leave(last, qs, only[closer](all))}
+	if err := c.closeCopies(last); err != nil {
+		c.log.Debug("sends to the overflow topics not closed", "err", err) // Their messages are unfinished.
+	}
 	if c.names != nil {
 		if err := c.names.Wait(last); err != nil {
 			errs = append(errs, fmt.Errorf("the function of OnNameLost, or a request about lite topics, still runs: %w", err))

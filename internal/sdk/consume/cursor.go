@@ -31,7 +31,8 @@ type cursor struct {
 	commits     *offset.Commits
 	wait        atomic.Uint32 // what the goroutine waits for, once it has started
 	window      atomic.Pointer[readahead.Window]
-	listRead    atomic.Bool // the previous owner's list of finished messages has been asked for
+	listRead    atomic.Bool   // the previous owner's list of finished messages has been asked for
+	overtaken   chan struct{} // one slot: more messages may be finished behind a running call; nil unless it keeps a list
 
 	// queue.mu guards these.
 	moved     bool        // it was made for an offset that somebody has chosen
@@ -40,6 +41,8 @@ type cursor struct {
 	resetTo   *int64      // the announced reset that has replaced it
 	probed    probeResult // probes go on while there is no room to pull
 	status    pullStatus  // only the goroutine writes it, and so reads it without the lock
+
+	endWhileFull queueEnd // only if the messages are sorted by key
 
 	finished offset.Finished // by the previous owner; pulls leave these messages out
 }
@@ -54,6 +57,9 @@ func (q *queue) newCursorLocked(next int64) *cursor {
 	cur.commits = offset.NewCommits(q.c.cfg.Runtime, previous)
 	cur.pulling, cur.stopPulling = context.WithCancel(cur.Context())
 	q.c.delivery.open(cur)
+	if q.topic.limitsKeys() && cur.sharesFinished() {
+		cur.overtaken = make(chan struct{}, 1)
+	}
 	return cur
 }
 
@@ -139,6 +145,9 @@ func (cur *cursor) Finish(p *cache.Page, i int) {
 		cur.q.c.offsets.cacheEmpty()
 	}
 	cur.madeRoom(last)
+	if cur.keepsList() && (last || !p.Begun(i)) {
+		run.Kick(cur.overtaken)
+	}
 }
 
 // Decide implements [dispatch.Origin].

@@ -14,6 +14,7 @@
 //	pull_check.go  what a queue checks after a lost connection
 //	close_early.go how a consumer that closes hands over its idle queues
 //	finished.go    how the next owner of a queue learns what is finished after the committed offset
+//	overflow.go    how the messages of slow keys are moved to another topic, and read from there
 //	snapshot.go    why a source waits
 //	failed.go      how the decision of package retrypolicy about a failed message is carried out
 //	retrywait.go   how a retry waits for its due time

@@ -22,6 +22,14 @@ type committedList struct {
 	last   offset.Finished // that this member has committed
 }
 
+// has reports whether the broker is known to have a list. The caller has the turn.
+func (l *committedList) has(list offset.Finished) bool {
+	if list.IsEmpty() {
+		return !l.exists.Load()
+	}
+	return list.Equal(l.last)
+}
+
 var errNoFinishedList = errors.New("a broadcasting group or a static topic cannot list finished messages")
 
 // sharesFinished reports whether the queue's owners pass lists on. Like a mark, a list needs spare queue ids.
@@ -42,7 +50,7 @@ func (p *puller) checkFinished() error {
 		err = p.readFinished()
 	case q.markCheckedOn != p.status.conn && p.Next() < list.End():
 		err = p.dropIfReplaced(list)
-	case q.list.exists.Load() && p.Lowest() >= list.End():
+	case q.list.exists.Load() && p.Lowest() >= list.End() && !p.keepsList():
 		err = p.removeFinished()
 	}
 	// A replica, or an elected broker without a majority, still serves pulls.
@@ -119,6 +127,13 @@ func (cur *cursor) inheritedList() offset.Finished {
 	return cur.finished
 }
 
+// earlierListHolds reports whether the cursor has neither read the list at the broker, nor begun at an offset that voids it.
+func (cur *cursor) earlierListHolds() bool {
+	cur.q.mu.Lock()
+	defer cur.q.mu.Unlock()
+	return !cur.listRead.Load() && !cur.moved
+}
+
 // finishedList returns the messages after the first unfinished one that need no further call.
 func (cur *cursor) finishedList() offset.Finished {
 	inherited := cur.inheritedList()
@@ -140,15 +155,15 @@ func (q *queue) commitFinished(ctx context.Context) error {
 		}
 		return nil
 	}
-	if !cur.listRead.Load() {
-		return nil // It has not pulled, so the list of the previous owner still holds.
+	if cur.earlierListHolds() {
+		return nil
 	}
 	if err := q.list.turn.TakeContext(ctx); err != nil {
 		return err
 	}
 	defer q.list.turn.Release()
 	list := cur.finishedList()
-	if list.IsEmpty() && !q.list.exists.Load() || !list.IsEmpty() && list.Equal(q.list.last) {
+	if q.list.has(list) {
 		return nil
 	}
 	q.list.exists.Store(true)

@@ -15,9 +15,11 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/bridge"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
+	"github.com/gorocketmq/rocketmq/internal/sdk/send"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 	"github.com/gorocketmq/rocketmq/selector"
 )
@@ -39,10 +41,15 @@ type Settings struct {
 
 	BatchWait time.Duration // for a batch to fill across queues; 0: no wait
 
-	// These are fixed, and for an ordered consumer.
-	ByKey bool                                 // the order is that of each key, not of each queue
-	Key   func(m *rocketmq.MessageView) string // nil: the sharding key
+	// These are fixed.
+	ByKey    bool                                 // the order is that of each key, not of each queue
+	PerKey   *int                                 // the most calls for one key at once, without order; nil: no limit
+	Key      func(m *rocketmq.MessageView) string // nil: the sharding key
+	Overflow *string                              // the topic for the backlogs of slow keys; nil: none
 }
+
+// keyed reports whether messages can wait for others of their key.
+func (s Settings) keyed() bool { return s.ByKey || s.PerKey != nil }
 
 // Outcome is the result for one message.
 type Outcome = dispatch.Outcome
@@ -50,6 +57,7 @@ type Outcome = dispatch.Outcome
 // HandlerConfig is what every consumer with handlers needs.
 type HandlerConfig struct {
 	Config
+	Handle        *bridge.Handle // for the sends to overflow topics
 	Subscriptions []Subscription
 	Defaults      Settings // of the retry topic, until there is a subscription
 	// Classify returns what the error of a handler means for message i of its batch. A
@@ -81,8 +89,9 @@ type HandlerConsumer struct {
 
 	skipping atomic.Bool // Skip runs
 
-	tuning   sync.Mutex // guards settings, and is taken before the others: subscriptions are changed one at a time
+	tuning   sync.Mutex // guards settings and copies, and is taken before the others: subscriptions are changed one at a time
 	settings map[*topic]Settings
+	copies   *send.Pipeline // to overflow topics; nil before the first
 
 	done       chan struct{}   // closed when Run has returned
 	stopping   context.Context // ends when the shutdown begins; its cause is for Ready
@@ -232,11 +241,14 @@ func (c *HandlerConsumer) withValues(ctx context.Context) context.Context {
 func (c *HandlerConsumer) newFeed(e *entry, messages *cache.Cache, wholeTopic bool) *dispatch.Feed {
 	cfg := dispatch.FeedConfig{
 		Cache: messages, Queue: e.key, Stats: &e.topic.stats.Stats, OnFailure: e.topic.noteFailure,
-		Handler: e.topic.handler, WholeTopic: wholeTopic,
+		Handler: e.topic.handler, WholeTopic: wholeTopic, Overflow: e.topic.isOverflow(),
 	}
-	// An operator can move retries to where POP finds them. Brokers take no retries of ordered consumers.
-	if (e.topic.retry || e.isPopped()) && !c.role.orderly {
-		cfg.WaitLeft = c.retries.waitLeft
+	switch {
+	case cfg.Overflow:
+		cfg.Screen = e.topic.screenOverflow
+	case c.role.orderly: // Brokers take no retries of ordered consumers.
+	case e.topic.retry, e.isPopped(): // An operator can move retries to where POP finds them.
+		cfg.Screen = c.retries.screenEarly
 	}
 	return c.dispatcher.Feed(cfg)
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
 	"github.com/gorocketmq/rocketmq/internal/sdk/lite"
 	"github.com/gorocketmq/rocketmq/internal/sdk/pop"
 )
@@ -35,12 +36,34 @@ func (unordered) finished(*receipt)              {}
 
 func (unordered) demand(s *poppedTopic) int {
 	waiting := s.calls.Waiting()
-	load := s.topic.handler.Load()
+	return s.beginsSoon(s.topic.handler.Load()) - waiting
+}
+
+// beginsSoon returns how many messages an unordered handler can begin soon.
+func (s *poppedTopic) beginsSoon(load dispatch.Load) int {
 	soon := load.Free*load.Batch + s.ahead(load.Workers)
 	if load.Share > 0 {
 		soon = min(soon, 1+int(max(time.Second, load.BatchWait)/load.Share))
 	}
-	return soon - waiting
+	return soon
+}
+
+// perKey is unordered with a limit of calls for each key.
+type perKey struct{ unordered }
+
+// demand doubles the waiting messages while all of them wait for their keys, to reach other keys behind them. An
+// overflow topic only has slow keys, so few of its messages are fetched ahead: giving them back may cost an attempt.
+func (perKey) demand(s *poppedTopic) int {
+	load := s.topic.handler.Load()
+	cached, running := int(s.cache.Count()), load.Workers-load.Free
+	if s.topic.isOverflow() {
+		load.Free = min(load.Free, running+1)
+	}
+	waiting := max(cached-running*load.Batch, 0)
+	if load.Free > 0 && load.Lanes == 0 && !s.topic.isOverflow() {
+		return max(s.beginsSoon(load), waiting)
+	}
+	return s.beginsSoon(load) - waiting
 }
 
 // byQueue gives each queue a lane. A page occupies one worker.

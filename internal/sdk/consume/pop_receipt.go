@@ -23,7 +23,8 @@ import (
 //     that is past its attempts has a page to itself; see pop_lastcall.go.
 //  2. A worker begins it. It is finished with an acknowledgement, or fails and becomes a retry or a dead letter.
 //  3. Meanwhile its invisible time is renewed.
-//  4. It is given back if it has waited too long for a worker, if its topic is paused or stopped, or if its page is dropped.
+//  4. It is given back if it has waited too long for a worker, unless its key has a limit. It is also given back if
+//     its topic is paused or stopped, or if its page is dropped.
 //
 // The invariant is that it stays invisible until its last request, of which it gets exactly one. pop_requests.go sends them.
 
@@ -271,8 +272,8 @@ func (r *receipt) renew() {
 			if !due && !s.calls.Handler.Filling() { // Messages that wait for their batch do not lack a worker.
 				due = true
 				s.forgetRate()
-				// Brokers before 5.5 count giving back as an attempt, and postponed messages must lose none.
-				if r.ordered() || !s.calls.Handler.Postponing() {
+				// Brokers before 5.5 count giving back as an attempt, and messages that are postponed or wait for their key must lose none.
+				if r.ordered() || !s.topic.perKey && !s.calls.Handler.Postponing() {
 					r.giveBackWaiting()
 				}
 			}

@@ -33,6 +33,7 @@ type poppedTopic struct {
 	calls     *dispatch.Feed
 	invisible time.Duration
 	requests  popRequests
+	started   atomic.Bool // start has succeeded
 	ended     atomic.Bool
 	drained   chan struct{} // closed when a stopped topic has finished waiting for its polls
 	closing   run.Once
@@ -61,7 +62,7 @@ func newPoppedTopic(o *popped, t *topic, key rocketmq.Queue) (*poppedTopic, erro
 	c := o.c
 	cfg := pop.Config{
 		Runtime: c.cfg.Runtime, Group: c.cfg.Group, Subscriptions: []pop.Subscription{{Topic: t.name, Expr: t.selector}},
-		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest, MaxAttempts: c.hc.MaxAttempts,
+		FromEarliest: c.cfg.Start.Kind() == rocketmq.PositionEarliest || t.isOverflow(), MaxAttempts: c.hc.MaxAttempts,
 		Start: t.start, Logger: c.cfg.Logger,
 		Protocol: o.protocol, Brokers: &o.brokers, OnFirstResponse: c.rebalanceSoon, Uncovered: c.uncovered,
 	}
@@ -73,6 +74,8 @@ func newPoppedTopic(o *popped, t *topic, key rocketmq.Queue) (*poppedTopic, erro
 		cfg.OnPollFailed = c.names.Interrupted
 	case c.role.orderly:
 		order = byQueue{}
+	case t.perKey:
+		order = perKey{}
 	}
 	src, err := pop.NewSource(cfg, c.role.orderly, t.limits.Budget)
 	if err != nil {
@@ -91,7 +94,7 @@ func newPoppedTopic(o *popped, t *topic, key rocketmq.Queue) (*poppedTopic, erro
 }
 
 // wake makes the goroutine look whether there is room for more messages.
-func (s *poppedTopic) wake() { run.Kick(s.topic.handler.Changed()) }
+func (s *poppedTopic) wake() { run.Kick(s.calls.Changed()) }
 
 // start makes sure that all brokers know where the group starts.
 func (s *poppedTopic) start(ctx context.Context) error {
@@ -99,7 +102,11 @@ func (s *poppedTopic) start(ctx context.Context) error {
 		return nil
 	}
 	defer s.requests.gate.Leave()
-	return s.src.Start(ctx, s.invisible)
+	err := s.src.Start(ctx, s.invisible)
+	if err == nil {
+		s.started.Store(true)
+	}
+	return err
 }
 
 // run is the goroutine. It ends with the context of the handlers.
@@ -117,7 +124,7 @@ func (s *poppedTopic) run(context.Context) {
 		select {
 		case <-s.cache.Context().Done():
 			return
-		case <-s.topic.handler.Changed():
+		case <-s.calls.Changed():
 		case <-tick.C:
 			s.eachPage((*receipt).renew)
 		}

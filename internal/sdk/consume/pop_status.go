@@ -35,6 +35,8 @@ func (s *poppedTopic) snapshot() snapshot {
 		x.wait = waitNothing
 	case x.err != nil:
 		x.wait = waitBackoff
+	case x.byKey && s.cache.Full():
+		x.wait = waitRoom
 	}
 	return x
 }

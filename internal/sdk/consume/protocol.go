@@ -95,3 +95,6 @@ func (t *topic) checkSubscription(ctx context.Context, route *client.Route) erro
 	}
 	return nil
 }
+
+// sendersChooseQueues reports whether a send to the topic may name its queue. The topic has a route.
+func (t *topic) sendersChooseQueues() bool { return !t.route.Load().GRPC }

@@ -9,6 +9,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/retry"
+	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/filter"
@@ -77,6 +78,8 @@ type puller struct {
 	others     groupcheck.Uncovered // see pull_filter.go
 	unfiltered bool                 // its pulls ask for all messages
 
+	copies recentCopies // only in an overflow topic
+
 	sentAway bool // the last connection ended with GO_AWAY
 
 	wasAway  bool  // a connection has ended since the owner was checked; see pull_check.go
@@ -98,6 +101,11 @@ func (cur *cursor) pull() {
 	defer p.close()
 	if p.commitsMarks() && cur.q.mark != 0 {
 		cur.commits.SetMark(cur.q.mark)
+	}
+	if cur.keepsList() {
+		listing := run.NewGroup(cur.pulling)
+		defer listing.Stop()
+		listing.Go(cur.keepList)
 	}
 	for p.resume() {
 		err := p.awaitRoom()
@@ -166,7 +174,8 @@ func (p *puller) awaitRoom() error {
 			continue
 		}
 		if p.feed != nil {
-			p.feed.CheckBatches()
+			p.feed.NoteFull()
+			run.Kick(p.overtaken)
 		}
 		var again <-chan time.Time
 		if w == waitSpare {

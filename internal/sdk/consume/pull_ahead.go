@@ -30,6 +30,7 @@ func (r aheadReader) Room() readahead.Room {
 	if cur.q.topic.proxied() { // queues may share a connection, on which a larger page would displace more answers
 		room.MaxPage = readahead.UsualPage
 	}
+	room.Idle = cur.feed != nil && cur.feed.WaitsForKeys()
 	if cur.q.topic.paused.Load() {
 		room.MaxMessages, room.MaxBytes = 0, 0
 	}

@@ -219,6 +219,9 @@ func (p *puller) store(a *readahead.Page, asked int64) error {
 	if list := p.inheritedList(); asked < list.End() {
 		page = page.Without(list.Has)
 	}
+	if q.topic.isOverflow() {
+		page = p.withoutSecondCopies(page)
+	}
 	if err == nil {
 		next = p.holdTail(h, marked, next)
 	}

@@ -76,6 +76,25 @@ func (q *queue) probe(ctx context.Context) {
 	if err := cur.probeAt(ctx, at); err != nil {
 		q.c.log.Debug("broker not asked for a reset", "queue", q.key, "err", err)
 	}
+	if q.topic.hasKeys() && cur.obstacle() != waitAnswer {
+		cur.askForEnd(ctx, at)
+	}
+}
+
+// A queueEnd is the end of a queue at one time.
+type queueEnd struct {
+	offset int64
+	at     time.Time
+}
+
+// askForEnd keeps the lag true while one key stops the pulls of a queue. After a failure, the lag counts as unknown.
+func (cur *cursor) askForEnd(ctx context.Context, at client.Place) {
+	q := cur.q
+	if end, err := offset.At(q.c.cfg.Runtime, at).End(ctx); err == nil {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		cur.endWhileFull = queueEnd{end, time.Now()}
+	}
 }
 
 func (cur *cursor) probeAt(ctx context.Context, at client.Place) error {

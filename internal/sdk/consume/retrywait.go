@@ -34,6 +34,12 @@ func (r *retrier) waitOf(f *failed, level, reconsumeTimes int32) wire.RetryWait 
 	return w
 }
 
+// screenEarly is the [dispatch.FeedConfig.Screen] for retries that come before their time.
+func (r *retrier) screenEarly(v *rocketmq.MessageView) (Outcome, bool) {
+	left := r.waitLeft(v)
+	return Outcome{Cause: retrypolicy.Early, Delay: left}, left > 0
+}
+
 // waitLeft returns how long a retry still has to wait. It is not positive if the message is due.
 func (r *retrier) waitLeft(v *rocketmq.MessageView) time.Duration {
 	wait, ok := retryWaitOf(v)

@@ -41,17 +41,18 @@ func (r *retrier) canSendBack(ctx context.Context, f *failed, b client.Broker, l
 	if next.IsTimed() && r.currentRules(ctx, f.from.topic, b.Name).levels.Delay(level) < f.due.Sub(r.now()) {
 		return false // The broker's copy has no due time, so one step has to do.
 	}
-	// A send-back counts an attempt, and for a popped retry it names the retry topic as the original one.
-	return next.Kind == retrypolicy.DeadLetter || next.Kind == retrypolicy.Copy && !f.wasPopped()
+	// A send-back counts an attempt, and may name the wrong topic as the original one.
+	return next.Kind == retrypolicy.DeadLetter || next.Kind == retrypolicy.Copy && !f.lacksOrigin()
 }
 
 // prefersCopy reports whether a send-back is only the second choice. The broker could not decode the record either,
 // has a limit of attempts that does not apply, or would store no due time.
 func (f *failed) prefersCopy() bool {
-	return f.Meta().Undecoded || f.awaited || f.wasPopped() || f.out.Next.IsTimed()
+	return f.Meta().Undecoded || f.awaited || f.lacksOrigin() || f.out.Next.IsTimed()
 }
 
-func (f *failed) wasPopped() bool { return f.from.isPopped() || f.from.topic.origin != nil }
+// lacksOrigin reports whether the broker may not know the original topic, because the message was popped or moved.
+func (f *failed) lacksOrigin() bool { return f.from.isPopped() || f.from.topic.origin != nil }
 
 // sendBackInstead is the last resort if a broker has refused a copy as too large or forbidden. It reports whether the message is stored.
 func (r *retrier) sendBackInstead(ctx context.Context, f *failed, b client.Broker, level int32, refusal error) bool {

@@ -54,10 +54,12 @@ var waits = [...]struct {
 
 // A snapshot is the state of a source at one time.
 type snapshot struct {
-	wait          wait
-	paused, byKey bool
-	moves         int   // of its offset
-	done          int64 // changes with its progress
+	wait   wait
+	paused bool
+	byKey  bool   // its messages are sorted by key
+	limit  string // the option that lets other keys pass the first message; "": none
+	moves  int    // of its offset
+	done   int64  // changes with its progress
 
 	committed, next, max int64 // offsets: the first that is not done, the next to ask for, the end of the queue
 	maxUnknown           bool
@@ -77,7 +79,7 @@ type snapshot struct {
 // newSnapshot fills in what all sources have. feed may be nil.
 func (e *entry) newSnapshot(c *cache.Cache, feed *dispatch.Feed) snapshot {
 	s := snapshot{
-		paused: e.topic.paused.Load(), byKey: e.topic.byKey, waitsHere: e.watched.waitingFailure(),
+		paused: e.topic.paused.Load(), byKey: e.topic.hasKeys(), limit: e.topic.limitOf(c), waitsHere: e.watched.waitingFailure(),
 		cached: int(c.Count()), bytes: c.Bytes(), begun: len(c.Unfinished(true)),
 	}
 	s.done, _ = c.Progress()
@@ -88,6 +90,21 @@ func (e *entry) newSnapshot(c *cache.Cache, feed *dispatch.Feed) snapshot {
 		s.calls = feed.Status()
 	}
 	return s
+}
+
+// limitOf returns the option that a cache of the topic has reached, or will reach.
+func (t *topic) limitOf(c *cache.Cache) string {
+	switch {
+	case !t.hasKeys(), t.overflow != nil, t.isOverflow():
+		return ""
+	case c.Bytes() >= c.Limits.Bytes.Load():
+		return "consumer.CacheBytes"
+	case c.Full() && c.Limits.Messages.Load() != c.Limits.Span.Load():
+		return "consumer.CacheMessages"
+	case !c.Full() && !c.TooWide() && !c.Limits.Budget.Spare():
+		return "rocketmq.WithCacheLimit"
+	}
+	return "consumer.Span"
 }
 
 // snapshot implements [source].
@@ -112,7 +129,11 @@ func (q *queue) snapshot() snapshot {
 		s.err = q.lease.Status().Failure
 	}
 	held := s.wait == waitAnswer && !p.sentAt.IsZero() && time.Since(p.sentAt) > emptyAtOnce // by the broker
-	s.maxUnknown = !held && time.Since(p.answeredAt) >= pullDeadline || s.err != nil || p.unsure || q.withoutMaster()
+	outdated := !held && time.Since(p.answeredAt) >= pullDeadline
+	if end := cur.endWhileFull; s.cacheFull() && end.at.After(p.answeredAt) {
+		s.max, outdated = max(s.max, end.offset), time.Since(end.at) >= pullDeadline
+	}
+	s.maxUnknown = outdated || s.err != nil || p.unsure || q.withoutMaster()
 	switch {
 	case s.wait != waitAnswer:
 	case q.c.cfg.Runtime.Down(p.asked):
@@ -211,6 +232,8 @@ func (s *snapshot) explain() (why rocketmq.StuckReason, sure bool, err error) {
 	case s.calls.Suspended && s.cached > 0:
 		return rocketmq.StuckSuspended, true, cmp.Or(s.calls.Failure, s.err)
 	case busy && (waiting || behind || overtaken || s.mayWait):
+		why = rocketmq.StuckHandler
+	case s.calls.KeyBound && s.cacheFull() && waiting: // The calls of the key have messages of other queues.
 		why = rocketmq.StuckHandler
 	case busy:
 	case waiting && s.calls.Blocked != "":

@@ -110,12 +110,15 @@ func (t *topic) successes() int64 {
 	if r := t.c.retries; r != nil && r.topic != nil && r.topic != t {
 		n += r.topic.stats.OK.Load()
 	}
+	if t.overflow != nil {
+		n += t.overflow.topic.stats.OK.Load()
+	}
 	return n
 }
 
 // noteFailure records an attempt for a message of t.
 func (t *topic) noteFailure(v *rocketmq.MessageView, o Outcome) {
-	if t.retry {
+	if t.retry || t.isOverflow() {
 		for _, origin := range t.c.topics.all() {
 			if origin.name == v.Topic {
 				t = origin

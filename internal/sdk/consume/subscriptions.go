@@ -16,7 +16,7 @@ import (
 func (c *HandlerConsumer) subscribed(topic string) (*topic, error) {
 	name := c.cfg.Runtime.Wrap(topic)
 	for _, t := range c.topics.all() {
-		if t.wireName == name && !t.retry {
+		if t.wireName == name && !t.retry && !t.isOverflow() {
 			return t, nil
 		}
 	}
@@ -34,18 +34,33 @@ func (c *HandlerConsumer) addSubscription(s Subscription) error {
 	}
 	// The handler comes first: a topic can be pulled as soon as it is in the list.
 	sub := dispatch.Subscription{Topic: t.name, Handle: s.Handle, Budget: t.limits.Budget, ByKey: s.ByKey, Key: s.Key}
+	if s.PerKey != nil {
+		sub.PerKey, t.perKey = *s.PerKey, true
+	}
+	if s.Overflow != nil {
+		if t.overflow, err = c.newOverflow(t, s.Settings); err != nil {
+			return err
+		}
+		sub.Mover = t.overflow
+	}
 	t.byKey, t.handler, c.settings[t] = s.ByKey, c.dispatcher.Add(sub, s.ofHandler()), s.Settings
-	return c.topics.add(t)
+	if err := c.topics.add(t); err != nil || t.overflow == nil {
+		return err
+	}
+	t.overflow.topic.handler = t.handler
+	return c.topics.add(t.overflow.topic)
 }
 
 func (s Settings) ofHandler() dispatch.Settings {
 	return dispatch.Settings{Concurrency: s.Concurrency, Batch: s.Batch, BatchWait: s.BatchWait, Rate: s.Rate}
 }
 
-// SubscribedTopics returns the topics that have a handler, in the order in which they were added.
+// SubscribedTopics returns the topics that have a handler, in the order in which they were added. That includes overflow topics.
 func (c *HandlerConsumer) SubscribedTopics() (names []string) {
-	for _, h := range c.dispatcher.Handlers() {
-		names = append(names, h.Topic())
+	for _, t := range c.topics.all() {
+		if !t.retry {
+			names = append(names, t.name)
+		}
 	}
 	return names
 }
@@ -88,7 +103,7 @@ func (c *HandlerConsumer) removeSubscription(name string) ([]*topic, error) {
 		return nil, err
 	}
 	delete(c.settings, t)
-	removed := append(c.popRetriesOf(t), t)
+	removed := append(c.dependentsOf(t), t)
 	for _, t := range removed {
 		c.removeTopic(t)
 	}
@@ -107,6 +122,11 @@ func (c *HandlerConsumer) removeSubscription(name string) ([]*topic, error) {
 		c.heartbeatSoon()
 	}
 	return removed, nil
+}
+
+// dependentsOf returns the other topics that are read for a subscription: its overflow topic, and retry topics of POP.
+func (c *core) dependentsOf(origin *topic) []*topic {
+	return slices.DeleteFunc(slices.Clone(c.topics.all()), func(t *topic) bool { return t.origin != origin })
 }
 
 // limitRetries gives the retry topic the cache limits of the first subscription. The caller holds tuning.
@@ -129,7 +149,9 @@ func (c *HandlerConsumer) Tune(topic string, change func(s *Settings) error) err
 		return err
 	}
 	c.settings[t] = s
-	t.setLimits(s)
+	for _, t := range append(c.dependentsOf(t), t) {
+		t.setLimits(s)
+	}
 	c.limitRetries()
 	t.handler.Tune(s.ofHandler())
 	c.wakeQueues()
@@ -152,8 +174,8 @@ func (c *HandlerConsumer) setPaused(topic string, paused bool) error {
 	}
 	c.log.Info("pause of a topic changed", "topic", topic, "paused", paused)
 	t.handler.SetPaused(paused)
-	for _, retries := range c.popRetriesOf(t) {
-		retries.paused.Store(paused)
+	for _, dependent := range c.dependentsOf(t) {
+		dependent.paused.Store(paused)
 	}
 	c.updatePause()
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/client"
+	"github.com/gorocketmq/rocketmq/internal/client/groupcheck"
 	"github.com/gorocketmq/rocketmq/internal/filter"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 	"github.com/gorocketmq/rocketmq/internal/sdk/dispatch"
@@ -20,8 +21,8 @@ import (
 	"github.com/gorocketmq/rocketmq/selector"
 )
 
-// topic is one topic that messages come from: a subscription of the application, or the
-// group's retry topic.
+// topic is one topic that messages come from: a subscription of the application, its overflow topic, or a
+// retry topic of the group.
 type topic struct {
 	c         *core
 	name      string // public: without the namespace
@@ -35,8 +36,10 @@ type topic struct {
 	filter    filter.Expr
 	version   atomic.Int64 // of the subscription; brokers keep the newest
 	retry     bool         // a retry topic of the group
-	origin    *topic       // nil unless it has the retries that POP has left for this subscription
+	origin    *topic       // the subscription whose overflow or POP retries it has; usually nil
+	overflow  *overflow    // nil unless it is a subscription with an overflow topic
 	byKey     bool
+	perKey    bool
 	owner     ownership         // nil: the consumer's
 	handler   *dispatch.Handler // nil for the retry topic, and for one that is polled
 
@@ -62,12 +65,16 @@ type division struct {
 	rounds   int // that are over
 	unlisted int // in a row that did not list this member
 	members  memberList
-	damaged  bool             // its offset store has returned a negative offset, so a missing one means nothing
-	checked  *client.Route    // by warnUnreadable
-	hidden   []rocketmq.Queue // what it has found there
+	readers  groupcheck.Subscribers // of an overflow topic
+	damaged  bool                   // its offset store has returned a negative offset, so a missing one means nothing
+	checked  *client.Route          // by warnUnreadable
+	hidden   []rocketmq.Queue       // what it has found there
 }
 
 func (t *topic) ownership() ownership { return cmp.Or(t.owner, t.c.ownership) }
+
+// hasKeys reports whether its messages are sorted by key.
+func (t *topic) hasKeys() bool { return t.byKey || t.perKey }
 
 // others returns the other members of the group at the last rebalance.
 func (t *topic) others() []string {
@@ -85,7 +92,11 @@ func (t *topic) firstRoute() *client.Route {
 
 // setLimits sets those of the caches.
 func (t *topic) setLimits(s Settings) {
-	t.limits.Messages.Store(int64(s.CacheMessages))
+	messages := s.CacheMessages
+	if s.keyed() { // One key must not stop the others before they have reached the span.
+		messages = max(messages, s.Span)
+	}
+	t.limits.Messages.Store(int64(messages))
 	t.limits.Bytes.Store(int64(s.CacheBytes))
 	if t.c.retries != nil && (!t.c.role.orderly || s.ByKey) { // otherwise no message is done behind an unfinished one
 		t.limits.Span.Store(int64(s.Span))
@@ -94,15 +105,24 @@ func (t *topic) setLimits(s Settings) {
 
 // newTopic makes a topic that messages are to come from.
 func (c *core) newTopic(name string, expr selector.Expr, s Settings) (*topic, error) {
-	return c.makeTopic(name, expr, s, false)
+	return c.makeTopic(name, expr, s, subscribedTopic)
 }
 
 // newRetryTopic makes a retry topic of the group.
 func (c *core) newRetryTopic(name string, s Settings) (*topic, error) {
-	return c.makeTopic(name, selector.Expr{}, s, true)
+	return c.makeTopic(name, selector.Expr{}, s, retryTopic)
 }
 
-func (c *core) makeTopic(name string, expr selector.Expr, s Settings, retry bool) (*topic, error) {
+// topicKind says why a consumer reads a topic.
+type topicKind uint8
+
+const (
+	subscribedTopic topicKind = iota
+	retryTopic
+	overflowTopic
+)
+
+func (c *core) makeTopic(name string, expr selector.Expr, s Settings, kind topicKind) (*topic, error) {
 	tags, err := filter.ParseFor(expr.Type(), expr.String())
 	if err != nil {
 		return nil, fmt.Errorf("topic %q: %w", name, err)
@@ -110,11 +130,12 @@ func (c *core) makeTopic(name string, expr selector.Expr, s Settings, retry bool
 	wireName := c.cfg.Runtime.Wrap(name)
 	t := &topic{
 		c: c, name: c.cfg.Runtime.Unwrap(name), written: name, wireName: wireName, wireBytes: []byte(wireName), tags: tags,
-		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), retry: retry,
+		selector: expr, exprBytes: []byte(expr.String()), exprType: []byte(expr.Type()), retry: kind == retryTopic,
 		filter: filter.Compile(expr.Type(), expr.String()), sources: make(map[rocketmq.Queue]source),
 	}
 	t.start = c.starts.Topic(offset.TopicConfig{
-		Name: t.name, WireName: wireName, ExprType: expr.Type(), Expr: expr.String(), Retry: retry, Route: t.route.Load, OnReset: c.resetAnnounced,
+		Name: t.name, WireName: wireName, ExprType: expr.Type(), Expr: expr.String(), Retry: kind != subscribedTopic,
+		Route: t.route.Load, OnReset: c.resetAnnounced,
 	})
 	t.leases = lease.Topic{WireName: wireName, Route: t.route.Load, Others: t.others}
 	t.limits.Budget = c.cfg.Runtime.Budget().Share()
@@ -202,6 +223,8 @@ func (t *topic) open(ctx context.Context, find func(ctx context.Context, topic s
 	switch {
 	case t.retry && err != nil:
 		return nil // a broker creates it when it is needed
+	case t.isOverflow() && err != nil:
+		return fmt.Errorf("the overflow topic of %q: %w", t.origin.name, err)
 	case err != nil:
 		return err
 	}

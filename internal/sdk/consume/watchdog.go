@@ -84,19 +84,22 @@ func (c *HandlerConsumer) watch(e *entry, s snapshot, now time.Time) {
 		c.reportStuck(rocketmq.StuckInfo{
 			Group: c.cfg.Group, Queue: e.key, Reason: why, Err: err, Since: l.since, BusySince: s.calls.Busy, Key: s.calls.Key,
 			CacheFull: s.cacheFull(), Committed: s.committed, Lag: max(s.max-s.committed, 0), Cached: s.cached, InFlight: s.begun,
-		}, s.maxUnknown)
+		}, &s)
 	}
 }
 
-func (c *HandlerConsumer) reportStuck(s rocketmq.StuckInfo, endUnknown bool) {
+func (c *HandlerConsumer) reportStuck(s rocketmq.StuckInfo, source *snapshot) {
 	var lag any = s.Lag
-	if endUnknown && s.Lag == 0 {
+	if source.maxUnknown && s.Lag == 0 {
 		lag = "unknown"
 	}
 	args := []any{"queue", s.Queue, "reason", string(s.Reason), "since", s.Since, "lag", lag,
 		"cached", s.Cached, "in_flight", s.InFlight}
 	if s.Key != "" {
 		args = append(args, "key", s.Key)
+	}
+	if s.Key != "" && source.limit != "" {
+		args = append(args, "to_let_other_keys_pass_raise", source.limit)
 	}
 	if !s.BusySince.IsZero() {
 		args = append(args, "busy_since", s.BusySince)

@@ -6,11 +6,10 @@ import (
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
 )
 
-// With order by key, a page first waits in the lane of its queue. A worker finds the keys and
-// moves the messages to the lanes of these keys, where they are handled as those of a queue would
-// be. The source does not do that, because the key may come from the application's code.
+// With an order or a limit for each key, a page first waits in the lane of its queue. A worker finds the keys and
+// puts the messages into the lanes of these keys. The source does not do that, because the key may come from the application's code.
 //
-// A message without a key may belong to any: Java's producers choose a queue by a key that they do not store. So
+// With order, a message without a key may belong to any: Java's producers choose a queue by a key that they do not store. So
 // the messages of a queue are divided into runs with and without keys, and a run waits until the one before is done.
 
 // keyedQueue is a queue that has messages in the lanes of keys. Handler.mu guards it.
@@ -28,27 +27,68 @@ type keyRun struct {
 
 func (r keyRun) keyless() bool { return r.keys[0] == "" }
 
-// sortByKey moves the messages of a page from the lane of their queue to those of their keys.
+// hasKeys reports whether the handler sorts the messages of a feed by key.
+func (h *Handler) hasKeys(f *Feed) bool { return f.byKey || h.sub.PerKey > 0 }
+
+// sorts reports whether the work of a lane has yet to be sorted by key.
+func (h *Handler) sorts(l *lane) bool { return l.parent == nil && h.hasKeys(l.feed) }
+
+// sortByKey takes a piece of work from the lane of its queue to the lanes of its keys.
 func (h *Handler) sortByKey(me *worker, w *work) {
+	if w.feed.byKey {
+		h.sortInOrder(me, w)
+		return
+	}
+	if rest := w.takeRest(); rest != nil { // Other workers may have taken some of it.
+		keys := make([]string, len(rest.views))
+		if !h.findKeys(me, rest, keys) {
+			w.feed.Stop()
+		}
+		if !h.pushByKey(me.lane, rest, keys) {
+			rest.failUnclaimed()
+		}
+	}
+	if !w.stays {
+		h.moveIfFull(w.feed)
+	}
+}
+
+// pushByKey refuses the work of a feed without a Handler if the subscription was removed.
+func (h *Handler) pushByKey(l *lane, w *work, keys []string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closed && w.feed.Handler == nil {
+		return false
+	}
+	h.pushByKeyLocked(l, w, keys)
+	return true
+}
+
+func (h *Handler) sortInOrder(me *worker, w *work) {
 	keys := make([]string, len(w.views))
-	h.findKeys(me, w, keys)
-	if w.feed.Cache.Context().Err() != nil { // Some keys may be missing.
+	if !h.findKeys(me, w, keys) {
 		w.pos.Store(int32(len(keys)))
 		w.feed.Stop()
 		return
 	}
-	w.page.SetKeys(keys)
 	h.pushRuns(me.lane, w, keys)
 }
 
-// findKeys sets the key of each message of a page. It leaves it empty if it cannot be derived.
-func (h *Handler) findKeys(me *worker, w *work, keys []string) {
+// findKeys sets the key of each message of the work, and tells the page. It leaves a key empty if it cannot be derived. It
+// returns false if keys may be missing because the context of the feed has ended.
+func (h *Handler) findKeys(me *worker, w *work, keys []string) bool {
 	if h.sub.Key == nil {
 		for i, v := range w.views {
 			keys[i] = v.ShardingKey
 		}
-		return
+	} else {
+		h.deriveKeys(me, w, keys)
 	}
+	w.page.SetKeys(keys, w.at)
+	return w.feed.Cache.Context().Err() == nil
+}
+
+func (h *Handler) deriveKeys(me *worker, w *work, keys []string) {
 	for i := 0; i < len(keys); i++ { // A second round only follows a mistake of the application.
 		err := guard.Call[guard.Panic](func() error {
 			for ; i < len(keys); i++ {
@@ -62,9 +102,9 @@ func (h *Handler) findKeys(me *worker, w *work, keys []string) {
 	}
 }
 
-// keyOf calls the application's function for message i of a page. The decompressed body counts against the budget meanwhile.
+// keyOf calls the application's function for message i of the work. The decompressed body counts against the budget meanwhile.
 func (h *Handler) keyOf(me *worker, w *work, i int) string {
-	if !w.page.NeedsDecoding(i) {
+	if !w.page.NeedsDecoding(w.at(i)) {
 		return h.sub.Key(w.views[i])
 	}
 	b := h.sub.Budget
@@ -74,7 +114,7 @@ func (h *Handler) keyOf(me *worker, w *work, i int) string {
 	if !getTurn(0) {
 		return ""
 	}
-	opened, err := w.page.Open(&h.d.inflate, i, w.views[i], getTurn)
+	opened, err := w.page.Open(&h.d.inflate, w.at(i), w.views[i], getTurn)
 	if err != nil {
 		me.endInflating(b)
 		return "" // it is reported when its turn has come
@@ -136,7 +176,12 @@ func (h *Handler) startRunsLocked(l *lane, id string) {
 
 // retireLocked removes the lane of a key if it has nothing left to do. That may end a run.
 func (h *Handler) retireLocked(l *lane) {
-	if !l.retire() || !l.feed.byKey {
+	if !l.retire() {
+		return
+	}
+	if !l.feed.byKey {
+		h.leaveKeyLocked(l)
+		l.calls = nil
 		return
 	}
 	q := l.parent.queues[l.page]
@@ -152,6 +197,7 @@ func (h *Handler) pushByKeyLocked(l *lane, all *work, keys []string) {
 	distinct := 0
 	for i, key := range keys {
 		lanes[i] = l.ofKey(laneID{all.page.Lane, key})
+		h.joinKeyLocked(lanes[i])
 		if lanes[i].incoming++; lanes[i].incoming == 1 {
 			distinct++
 		}
@@ -161,6 +207,7 @@ func (h *Handler) pushByKeyLocked(l *lane, all *work, keys []string) {
 		if n := k.incoming; k.filling == nil {
 			k.filling, works = &works[0], works[1:]
 			k.filling.feed, k.filling.origin, k.filling.page = all.feed, all.origin, all.page
+			k.filling.arrived, k.filling.stays = all.arrived, all.stays
 			k.filling.views, views = views[:0:n], views[n:]
 			k.filling.index, index = index[:0:n], index[n:]
 		}

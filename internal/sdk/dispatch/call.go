@@ -8,7 +8,6 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/guard"
-	"github.com/gorocketmq/rocketmq/internal/base/run"
 	"github.com/gorocketmq/rocketmq/internal/sdk/cache"
 )
 
@@ -29,7 +28,7 @@ func (h *Handler) run() {
 		at, more := h.claim(me)
 		if at == nil {
 			ended = true
-			run.Kick(h.changed)
+			h.noteChange()
 			return
 		}
 		if more {
@@ -60,7 +59,7 @@ func (h *Handler) process(me *worker) {
 	defer me.idle(w.feed.Stats)
 	defer me.holdBodies(h.sub.Budget, 0, 0)
 	defer me.endInflating(h.sub.Budget)
-	if w.feed.byKey && me.lane.parent == nil {
+	if h.sorts(me.lane) && !h.mayCallDirectly(me) {
 		h.sortByKey(me, w)
 		return
 	}
@@ -86,11 +85,18 @@ func (h *Handler) turn(me *worker) (more bool) {
 	if h.d.cfg.Ordered {
 		return h.turnInOrder(ctx, me)
 	}
-	more, wait := h.next(ctx, me, h, int(h.batch.Load()))
+	size, direct := int(h.batch.Load()), h.sorts(me.lane)
+	if direct {
+		size = 1
+	}
+	more, wait := h.next(ctx, me, h, size)
 	if wait > 0 {
 		h.waitForRate(wait)
 	}
-	return more
+	if direct {
+		return more && me.quick
+	}
+	return more && (me.lane.calls == nil || me.inflating) // Keys take turns after each call.
 }
 
 // next calls to with the next batch, of at most size messages. more is false if the worker must
@@ -139,11 +145,11 @@ func (h *Handler) next(ctx context.Context, me *worker, to *Handler, size int) (
 // held is the size of the bodies that the worker has inflated for the same call already.
 func (h *Handler) take(me *worker, w *work, size int, held int64) (from int, msgs []*rocketmq.MessageView, err error) {
 	from, to := w.nextBatch(size)
-	if from >= to {
+	if from >= to || h.sorts(me.lane) && !h.beginDirectCall(me, w, from) {
 		return from, nil, nil
 	}
 	if w.feed.WholeTopic {
-		run.Kick(h.changed)
+		h.noteChange()
 	}
 	if msgs = w.views[from:to:to]; w.page.AnyNeedsDecoding() {
 		limit := w.feed.Cache.Limits.MaxBytes()

@@ -4,6 +4,7 @@
 // Each subscription is a [Handler] with workers. Work waits in lanes, which take turns. Without order a feed
 // has one lane for each handler, with many workers (parallel.go). With order a lane has one worker, and
 // retries in place (ordered.go); it is then that of a feed, of a [cache.Page.Lane], or of a key (bykey.go).
+// Without order, the lanes of a key can share a limit of calls (perkey.go, direct.go), and move their messages away (move.go).
 //
 // The result of a call becomes an [Outcome] for each message. outcome.go has the one place where that is completed by the
 // origin, counted and shown to the hooks. postpone.go has messages that wait, and alone.go those that may end the process.
@@ -99,7 +100,7 @@ func (d *Dispatcher) HandlerOf(topic string) *Handler {
 
 // Add adds a subscription.
 func (d *Dispatcher) Add(s Subscription, set Settings) *Handler {
-	h := &Handler{d: d, sub: s, lanes: make(map[*Feed]*lane), changed: make(chan struct{}, 1)}
+	h := &Handler{d: d, sub: s, lanes: make(map[*Feed]*lane), keys: make(map[string]*keyCalls)}
 	h.work, h.unblock = h.run, h.endWait
 	all := append(slices.Clone(d.Handlers()), h)
 	d.handlers.Store(&all)

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -39,10 +40,12 @@ type FeedConfig struct {
 	OnFailure func(v *rocketmq.MessageView, o Outcome)
 	// Handler gets all messages. If it is nil, each goes to the handler of its own topic.
 	Handler *Handler
-	// WaitLeft returns how long a message still has to wait for its attempt. It is nil unless the feed can have unordered retries.
-	WaitLeft func(v *rocketmq.MessageView) time.Duration
+	// Screen returns an outcome and true for a message that must get no call now. It is nil for an ordered feed, and if all may.
+	Screen func(v *rocketmq.MessageView) (Outcome, bool)
+	// Overflow says that the feed has the messages that a [Mover] has moved.
+	Overflow bool
 	// WholeTopic says that the source stands for all queues of its topic. It may occupy all workers, its
-	// calls can be cancelled one by one, and [Handler.Changed] follows its messages.
+	// calls can be cancelled one by one, and [Feed.Changed] follows its messages. It needs a Handler.
 	WholeTopic bool
 }
 
@@ -53,6 +56,8 @@ type Feed struct {
 	byKey bool
 	lane  *lane    // at its Handler; it keeps its work after Stop, for Recall
 	host  *Handler // has the lane of an ordered feed without a Handler; only Push uses it
+
+	changed chan struct{} // only with WholeTopic
 
 	handover handoverLimit               // only with order by key
 	skip     atomic.Pointer[skipRequest] // for the worker of an ordered lane
@@ -65,9 +70,31 @@ func (d *Dispatcher) Feed(cfg FeedConfig) *Feed {
 		f.byKey = h.sub.ByKey
 		h.mu.Lock()
 		f.lane = h.laneLocked(f)
+		if f.WholeTopic {
+			f.changed = make(chan struct{}, 1)
+			feeds := append([]*Feed{f}, *cmp.Or(h.receivers.Load(), new([]*Feed))...)
+			h.receivers.Store(new(slices.DeleteFunc(feeds, func(other *Feed) bool { return other.Cache.IsIdle() })))
+		}
 		h.mu.Unlock()
 	}
 	return f
+}
+
+// Changed has one slot. It is filled when the [Load] of the feed's handler may have fallen, or its settings have changed.
+func (f *Feed) Changed() chan struct{} { return f.changed }
+
+// NoteFull is called by a source whose cache is full. Batches are then due, and slow keys may have to be moved.
+func (f *Feed) NoteFull() {
+	for _, h := range f.handlers() {
+		h.checkBatch()
+		h.moveIfFull(f)
+	}
+}
+
+// full reports whether the feed gets no further messages until some are finished.
+func (f *Feed) full() bool {
+	c := f.Cache
+	return c.Full() || c.TooWide() || !c.Limits.Budget.Spare()
 }
 
 // handlers returns those that can have messages of the feed.
@@ -88,17 +115,20 @@ func (f *Feed) Push(p *cache.Page, o Origin) {
 	if u, ok := o.(interface{ Urgent() bool }); ok && u.Urgent() {
 		all.arrived = time.Time{}
 	}
-	if f.WaitLeft == nil {
+	if f.Screen == nil {
 		f.route(all)
 		return
 	}
 	from := 0
 	for i, v := range p.Views {
-		if left := f.WaitLeft(v); left > 0 {
+		if p.Message(i).Meta().Undecoded {
+			continue // The worker that comes to it reports it.
+		}
+		if out, screened := f.Screen(v); screened {
 			if from < i {
 				f.route(all.part(from, i))
 			}
-			all.failWithoutCall(i, Outcome{Cause: retrypolicy.Early, Delay: left})
+			all.settleWithoutCall(i, out)
 			from = i + 1
 		}
 	}
@@ -161,7 +191,7 @@ func (f *Feed) Recall(p *cache.Page) (indexes []int) {
 		for _, w := range l.items.All() {
 			recall(w)
 		}
-		if f.byKey {
+		if h.hasKeys(f) {
 			h.retireLocked(l) // the next run may wait for it
 		}
 	}

@@ -33,14 +33,12 @@ func (h *Handler) fillingLocked() bool {
 	return h.fill.longest > 0 && workerFree && !h.blockedLocked()
 }
 
-// CheckBatches makes a worker check whether a call is due. A source calls it when its cache is full.
-func (f *Feed) CheckBatches() {
-	for _, h := range f.handlers() {
-		h.mu.Lock()
-		pending := h.fill.pending
-		h.fill.pending = false
-		h.wakeAndUnlock(pending)
-	}
+// checkBatch makes a worker check whether a call is due.
+func (h *Handler) checkBatch() {
+	h.mu.Lock()
+	pending := h.fill.pending
+	h.fill.pending = false
+	h.wakeAndUnlock(pending)
 }
 
 // notePushLocked ends the wait if new work may have made a call due.
@@ -63,8 +61,7 @@ func (l *lane) cannotFill() bool {
 	if len(l.workers) > 0 {
 		return false // The end of their calls frees capacity in the cache.
 	}
-	c := l.feed.Cache
-	return c.Full() || c.TooWide() || !c.Limits.Budget.Spare()
+	return l.feed.full()
 }
 
 // dueLocked returns the number of messages for a call that is due. If that is 0, it begins the wait.

@@ -21,7 +21,9 @@ type Subscription struct {
 	Handle func(ctx context.Context, msgs []*rocketmq.MessageView) error
 	Budget *budget.Budget                       // for inflated bodies
 	ByKey  bool                                 // the order is that of each key, not of each feed
+	PerKey int                                  // the most calls for one key at a time, without order; 0: no limit
 	Key    func(m *rocketmq.MessageView) string // nil: the sharding key
+	Mover  Mover                                // with PerKey; nil: messages stay in their feeds
 }
 
 // Settings can be changed while a [Handler] is in use.
@@ -40,7 +42,8 @@ type Handler struct {
 	sub     Subscription
 	work    func() // h.run, made once
 	unblock func() // h.endWait, likewise
-	changed chan struct{}
+
+	receivers atomic.Pointer[[]*Feed] // the feeds for whole topics; replaced and never changed
 
 	batch   atomic.Int32
 	rate    atomic.Pointer[limiter] // nil: no limit
@@ -60,6 +63,9 @@ type Handler struct {
 	ready   fifo.Queue[*lane]
 	spare   []*worker // of workers that have ended
 	workers []*worker // all, also the spare ones
+
+	keys      map[string]*keyCalls // only with Subscription.PerKey
+	spareKeys []*keyCalls
 }
 
 // Tune changes the settings at once.
@@ -81,24 +87,33 @@ func (h *Handler) Tune(s Settings) {
 	h.endWait()
 }
 
-// Topic returns the topic of the subscription.
-func (h *Handler) Topic() string { return h.sub.Topic }
-
 // SetPaused sets whether calls may begin.
 func (h *Handler) SetPaused(paused bool) {
 	h.paused.Store(paused)
 	h.wakeWorkers()
 }
 
-// Changed has one slot. It is filled when the handler's [Load] may have fallen, or its settings have changed.
-func (h *Handler) Changed() chan struct{} { return h.changed }
+// noteChange fills [Feed.Changed].
+func (h *Handler) noteChange() {
+	if feeds := h.receivers.Load(); feeds != nil {
+		for _, f := range *feeds {
+			run.Kick(f.changed)
+		}
+	}
+}
 
-// offerLocked puts a lane in line if a worker may take it.
+// offerLocked puts a lane in line if a worker may take it. With a limit for its key, that may be another lane of the key.
 func (h *Handler) offerLocked(l *lane) {
-	if !l.ready && !l.removed && !l.suspended && len(l.workers) < h.workersPerLaneLocked(l) && l.next() != nil && !l.heldBack() {
+	if l.calls != nil {
+		h.offerKeyLocked(l.calls, nil)
+	} else if h.mayOfferLocked(l) {
 		l.ready = true
 		h.ready.Push(l)
 	}
+}
+
+func (h *Handler) mayOfferLocked(l *lane) bool {
+	return !l.ready && !l.removed && !l.suspended && len(l.workers) < h.workersPerLaneLocked(l) && l.next() != nil && !l.heldBack()
 }
 
 // workersPerLaneLocked returns one for an ordered lane. Others get all workers, less a quarter if there are other
@@ -107,6 +122,8 @@ func (h *Handler) workersPerLaneLocked(l *lane) int {
 	switch {
 	case h.d.cfg.Ordered:
 		return 1
+	case l.calls != nil:
+		return h.sub.PerKey
 	case len(h.lanes) < 2, l.feed.WholeTopic, h.fill.longest > 0: // With a batch wait, each call has messages of most lanes.
 		return h.limit
 	}
@@ -204,7 +221,7 @@ func (h *Handler) startWorker() {
 
 // wakeWorkers starts a worker if there is work that it may take.
 func (h *Handler) wakeWorkers() {
-	run.Kick(h.changed)
+	h.noteChange()
 	h.mu.Lock()
 	h.wakeAndUnlock(h.ready.Len() > 0)
 }
@@ -231,9 +248,9 @@ func (h *Handler) endWait() {
 // detach keeps workers off the lanes of a feed for good.
 func (h *Handler) detach(f *Feed) {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	l := h.lanes[f]
 	if l == nil {
+		h.mu.Unlock()
 		return
 	}
 	delete(h.lanes, f)
@@ -244,6 +261,10 @@ func (h *Handler) detach(f *Feed) {
 	if ready {
 		h.ready.DeleteFunc(func(k *lane) bool { return k.feed == f })
 	}
+	for k := range l.all() {
+		h.leaveKeyLocked(k)
+	}
+	h.wakeAndUnlock(h.sub.PerKey > 0 && h.ready.Len() > 0) // The keys may have work in other feeds.
 }
 
 // suspend keeps workers off a lane until resume is called with the result. until is when that
@@ -299,13 +320,20 @@ func (h *Handler) claim(me *worker) (at *worker, more bool) {
 		others := h.ready.Len() > 0
 		w := l.next()
 		if w == nil {
+			h.offerLocked(l)
 			h.retireLocked(l)
 			continue
 		}
 		me.lane, me.work = l, w
 		l.workers = append(l.workers, me)
-		h.offerLocked(l)
-		more = others || l.ready && (w.left() > int(h.batch.Load()) || l.items.Len() > 1)
+		leavesWork := w.left() > int(h.batch.Load()) || l.items.Len() > 1
+		if l.calls != nil {
+			h.beginKeyCallLocked(me, leavesWork)
+			more = h.ready.Len() > 0
+		} else {
+			h.offerLocked(l)
+			more = others || l.ready && leavesWork
+		}
 		return me, more && h.addWorkerLocked()
 	}
 	h.active--
@@ -329,6 +357,7 @@ func (h *Handler) leaveLaneLocked(me *worker) {
 	if me.lane == nil {
 		return
 	}
+	h.endKeyCallLocked(me)
 	h.removeWorkerLocked(me.lane, me)
 	for _, l := range me.moreLanes {
 		h.removeWorkerLocked(l, me)
@@ -350,7 +379,9 @@ func (h *Handler) workersAtWork() (ws []*worker) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, l := range h.lanes {
-		ws = append(ws, l.workers...)
+		for k := range l.all() {
+			ws = append(ws, k.workers...)
+		}
 	}
 	return ws
 }

@@ -26,6 +26,7 @@ type work struct {
 	// maxCall is 0, or the most messages of a call that has this work. With a batch wait, that call is due at once.
 	maxCall int
 	arrived time.Time // when its page came; the batch wait counts from then
+	stays   bool      // its messages cannot be moved
 	mixed   *mixed    // not nil if it stands for the pieces of a call with a batch wait
 }
 
@@ -56,9 +57,21 @@ func (w *work) nextLargeSize() int64 {
 	return 0
 }
 
-// part returns new work with some of the messages, which must follow one another in the page.
+// part returns new work with some of the messages.
 func (w *work) part(from, to int) *work {
-	return &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived, maxCall: w.maxCall}
+	p := &work{feed: w.feed, origin: w.origin, page: w.page, views: w.views[from:to:to], base: w.at(from), arrived: w.arrived, maxCall: w.maxCall, stays: w.stays}
+	if w.index != nil {
+		p.index = w.index[from:to:to]
+	}
+	return p
+}
+
+// takeRest takes the messages that no worker has, and returns them as new work, or nil.
+func (w *work) takeRest() *work {
+	if from, to := w.nextBatch(len(w.views)); from < to {
+		return w.part(from, to)
+	}
+	return nil
 }
 
 func (w *work) message(i int) cache.Message {
@@ -99,12 +112,14 @@ type lane struct {
 	keys   map[laneID]*lane
 	spare  []*lane                // of keys that have no work any more
 	queues map[string]*keyedQueue // by [cache.Page.Lane]; only with order by key
+	moves  moveSchedule
 
 	// The lane of a key.
 	parent *lane
 	laneID
-	incoming int   // messages that Handler.pushByKeyLocked is about to add
-	filling  *work // where they go
+	calls    *keyCalls // nil unless the key has a limit of calls
+	incoming int       // messages that Handler.pushByKeyLocked is about to add
+	filling  *work     // where they go
 }
 
 // laneID names the lane of a key, of a [cache.Page.Lane], or of a key within that.
@@ -131,6 +146,14 @@ func (l *lane) next() *work {
 		w = l.items.First()
 	}
 	return w
+}
+
+// waiting counts the messages that no worker has taken.
+func (l *lane) waiting() (n int) {
+	for _, w := range l.items.All() {
+		n += max(w.left(), 0)
+	}
+	return n
 }
 
 // ofKey returns the lane of a key, and makes it if there is none.

@@ -35,6 +35,9 @@ func (w *work) has(m cache.Message, from, n int) bool {
 	if w.mixed != nil {
 		return w.mixed.has(m)
 	}
+	if w.index != nil {
+		return w.page == m.Page && slices.Contains(w.index[from:from+n], int32(m.Index))
+	}
 	return w.page == m.Page && w.at(from) <= m.Index && m.Index <= w.at(from+n-1)
 }
 

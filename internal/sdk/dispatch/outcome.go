@@ -63,6 +63,9 @@ func Unreadable(why error) Outcome {
 	return Outcome{Err: fmt.Errorf("%w: %w", errUnreadable, why), Cause: cause}
 }
 
+// Unclaimed returns the outcome of a message that no subscription is for.
+func Unclaimed() Outcome { return Outcome{Cause: retrypolicy.Unclaimed, Err: errUnclaimed} }
+
 // LogFailed reports a message that is not done, and what happens to it next.
 func LogFailed(log *slog.Logger, v *rocketmq.MessageView, err error, next string, args ...any) {
 	args = append([]any{"message", v, "err", err}, args...)

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
-	"github.com/gorocketmq/rocketmq/internal/base/run"
-	"github.com/gorocketmq/rocketmq/internal/sdk/retrypolicy"
 )
 
 const (
@@ -52,7 +50,7 @@ func (h *Handler) pushAgain(w *work) {
 	if !h.push(w) {
 		w.failUnclaimed()
 	}
-	run.Kick(h.changed)
+	h.noteChange()
 }
 
 // close fails what waits of the feeds that also serve other handlers, and refuses more of it.
@@ -64,9 +62,11 @@ func (h *Handler) close() {
 		if f.Handler != nil {
 			continue
 		}
-		for _, w := range l.items.All() {
-			if from, to := w.nextBatch(len(w.views)); from < to {
-				left = append(left, w.part(from, to))
+		for k := range l.all() {
+			for _, w := range k.items.All() {
+				if rest := w.takeRest(); rest != nil {
+					left = append(left, rest)
+				}
 			}
 		}
 	}
@@ -81,12 +81,16 @@ func (w *work) failUnclaimed() {
 	w.feed.d.log.Warn("retried messages of a topic that is not subscribed, leaving them to other members",
 		"topic", w.views[0].Topic, "queue", w.feed.Queue, "offset", w.views[0].Offset, "messages", len(w.views))
 	for i := range w.views {
-		w.failWithoutCall(i, Outcome{Cause: retrypolicy.Unclaimed, Err: errUnclaimed})
+		w.settleWithoutCall(i, Unclaimed())
 	}
 }
 
-// failWithoutCall passes message i back to its origin. No attempt has been made, so the statistics and hooks learn nothing.
-func (w *work) failWithoutCall(i int, out Outcome) {
+// settleWithoutCall passes message i back to its origin. No attempt has been made, so the statistics and hooks learn nothing.
+func (w *work) settleWithoutCall(i int, out Outcome) {
+	if out.Kind == Done {
+		w.finish(i)
+		return
+	}
 	m := w.message(i)
 	w.page.Begin(m.Index)
 	out.Next = w.origin.Decide(m, out)

@@ -2,7 +2,9 @@ package dispatch
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -22,7 +24,7 @@ type Status struct {
 	Blocked      rocketmq.StuckReason // why no worker takes messages, "" if one could
 	Filling      bool                 // no call has messages of the feed, because they wait for their batch to fill
 
-	// With order by key, the suspension is that of Key.
+	// These are set if the messages are sorted by key. With order, the suspension is about Key.
 	Key         string // of the first message that is not done
 	KeyBound    bool   // there are free workers, but all cached messages wait for others of their key
 	FailingKeys int
@@ -76,8 +78,8 @@ func (h *Handler) addStatus(s *Status, f *Feed, key laneID, keyed bool) {
 			l = k
 		}
 	}
-	if k := all.keys[key]; keyed && k != nil {
-		l, s.Key, s.KeyBound = k, k.key, !waiting && h.active < h.limit
+	if k := all.keys[key]; keyed && (k != nil || h.sub.PerKey > 0) { // A direct call has no lane of its key.
+		l, s.Key, s.KeyBound = cmp.Or(k, l), key.key, !waiting && h.active < h.limit
 	}
 	switch p := l.failure.pause; {
 	case p.lasts():
@@ -117,14 +119,22 @@ func (h *Handler) Load() Load {
 	return l
 }
 
-// Waiting counts the messages that wait for a worker, in an unordered feed with a Handler.
-func (f *Feed) Waiting() (n int) {
+// WaitsForKeys reports whether the feed's messages are sorted by key, and workers are free for further keys.
+func (f *Feed) WaitsForKeys() bool {
+	return slices.ContainsFunc(f.handlers(), func(h *Handler) bool {
+		if !h.hasKeys(f) {
+			return false
+		}
+		load := h.Load()
+		return load.Free > load.Lanes
+	})
+}
+
+// Waiting counts the messages that wait for a worker, in a feed that has a Handler and no lanes of keys.
+func (f *Feed) Waiting() int {
 	f.Handler.mu.Lock()
 	defer f.Handler.mu.Unlock()
-	for _, w := range f.lane.items.All() {
-		n += max(w.left(), 0)
-	}
-	return n
+	return f.lane.waiting()
 }
 
 // A Bottleneck is what limits an ordered feed.
@@ -221,11 +231,12 @@ func (h *Handler) describe(f *Feed, b *Blockage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l := h.laneOfLocked(f, b.Page)
-	if l != nil && f.byKey {
-		l = l.keys[laneID{b.Page.Lane, b.Key}]
-	}
 	if l == nil {
 		return
+	}
+	workers := l.workers
+	if k := l.keys[laneID{b.Page.Lane, b.Key}]; h.sorts(l) && k != nil {
+		l, workers = k, slices.Concat(workers, k.workers)
 	}
 	if x, suspension := l.failure, l.suspensions; x.of(b.View) {
 		b.Failed, b.Attempts, b.Err, b.Since, b.Until, b.Storing = true, x.view.Attempt, x.err, x.since, l.until, x.storing
@@ -236,7 +247,7 @@ func (h *Handler) describe(f *Feed, b *Blockage) {
 			b.Failed = false // Its call hangs.
 		}
 	}
-	for _, w := range l.workers {
+	for _, w := range workers {
 		if p := w.pause.Load(); p.lasts() && (p.isOf(b.Message) || p.mixed.has(b.Message)) {
 			b.Postponement = p.Postponement
 		}

@@ -18,6 +18,7 @@ import (
 type worker struct {
 	lane *lane // Handler.mu guards it, and the worker reads it
 	work *work
+	key  *keyCalls // for which it counts as a call; Handler.mu guards it, and the worker reads it
 
 	// With a batch wait, a call has pieces of work from several lanes. work is then the first piece, and lane is its lane.
 	pieces    []*work
@@ -166,7 +167,9 @@ func (w *worker) callBegan() int64 {
 // idle notes that the worker has left its work.
 func (w *worker) idle(s *Stats) {
 	if last := w.since.Swap(0); last != 0 {
-		s.handled(w.calls+1, time.Duration(time.Now().UnixNano()-max(last, -last)), w.ok)
+		took := time.Duration(time.Now().UnixNano() - max(last, -last))
+		w.quick = took <= slowCall*time.Duration(w.calls+1)
+		s.handled(w.calls+1, took, w.ok)
 	}
 	w.calls, w.ok = 0, 0
 }

@@ -21,6 +21,7 @@ type Finished struct {
 	bounds []int64 // ascending: for each range, its first offset and the offset after its last
 	mark   Mark    // of a message that is not before any range
 	filter uint32  // see Filtered; 0: all listed messages were handled
+	upper  bool    // it is stored in the upper half of the words
 }
 
 // NewFinished lists the offsets from the first unfinished one up to end, except those in unfinished, which must be
@@ -125,7 +126,7 @@ func (q Queue) Finished(ctx context.Context, committed int64) (f Finished, store
 		return Finished{}, false, err
 	}
 	words := make([]int64, wordCount(header.Offset))
-	err = q.eachWord(ctx, len(words), func(ctx context.Context, at Queue, i int) error {
+	err = q.eachWord(ctx, header.Offset, func(ctx context.Context, at Queue, i int) error {
 		word, err := at.Committed(ctx)
 		words[i] = word.Offset
 		return err
@@ -161,14 +162,26 @@ var ErrTooManyRanges = errors.New("finished and unfinished messages alternate to
 // CommitFinished replaces the group's list. An empty list removes it.
 func (q Queue) CommitFinished(ctx context.Context, f Finished) error {
 	header, words, whole := f.encode()
-	err := q.eachWord(ctx, len(words), func(ctx context.Context, at Queue, i int) error { return at.Commit(ctx, words[i]) })
-	if err == nil {
-		err = q.word(0).Commit(ctx, header)
-	}
+	err := q.commitWords(ctx, header, words)
 	if err == nil && !whole {
 		return ErrTooManyRanges
 	}
 	return err
+}
+
+// SwitchFinished is like CommitFinished, but leaves the words of the stored list alone. So a member that dies meanwhile leaves
+// one of the two lists. f must be a result of [Finished.Halved]. It returns f as it is stored.
+func (q Queue) SwitchFinished(ctx context.Context, stored, f Finished) (Finished, error) {
+	f.upper = !stored.upper
+	header, words, _ := f.encode()
+	return f, q.commitWords(ctx, header, words)
+}
+
+func (q Queue) commitWords(ctx context.Context, header int64, words []int64) error {
+	if err := q.eachWord(ctx, header, func(ctx context.Context, at Queue, i int) error { return at.Commit(ctx, words[i]) }); err != nil {
+		return err
+	}
+	return q.word(0).Commit(ctx, header)
 }
 
 // RemoveFinished removes the group's list, if it has one.
@@ -186,13 +199,13 @@ func (q Queue) word(i int) Queue {
 	return q
 }
 
-// eachWord calls f for the first n numbers after the header, and returns the first error.
-func (q Queue) eachWord(ctx context.Context, n int, f func(ctx context.Context, at Queue, i int) error) error {
-	indexes := make([]int, n)
+// eachWord calls f for the numbers that belong to a header, and returns the first error.
+func (q Queue) eachWord(ctx context.Context, header int64, f func(ctx context.Context, at Queue, i int) error) error {
+	indexes := make([]int, wordCount(header))
 	for i := range indexes {
 		indexes[i] = i
 	}
-	for _, err := range run.EachLimited(ctx, wordsAtOnce, indexes, func(ctx context.Context, i int) error { return f(ctx, q.word(1+i), i) }) {
+	for _, err := range run.EachLimited(ctx, wordsAtOnce, indexes, func(ctx context.Context, i int) error { return f(ctx, q.word(firstWord(header)+i), i) }) {
 		if err != nil {
 			return err
 		}

@@ -15,14 +15,26 @@ import (
 // before. Each number plus one is written in Elias gamma code, which takes about one bit for each message where
 // ranges are short. The bits fill words of 63 bits from the top, because offsets are not negative. Zeros pad the last word.
 // The lowest 16 bits of the header count the words, and the next 32 bits are their CRC-32. A header of 0 means no list.
+// The words follow the header, or begin in the upper half if the next bit is set.
 
 const (
 	wordBits  = 63
 	countBits = 16
 	maxWords  = wire.FinishedWords - 1
+	halfWords = maxWords / 2
+	upperBit  = 1 << (countBits + 32)
 )
 
-func wordCount(header int64) int { return min(int(header&(1<<countBits-1)), maxWords) }
+func firstWord(header int64) int {
+	if header&upperBit != 0 {
+		return 1 + halfWords
+	}
+	return 1
+}
+
+func wordCount(header int64) int {
+	return min(int(header&(1<<countBits-1)), wire.FinishedWords-firstWord(header))
+}
 
 func headerOf(words []int64) int64 {
 	var data []byte
@@ -37,33 +49,50 @@ func (f Finished) encode() (header int64, words []int64, whole bool) {
 	if f.IsEmpty() {
 		return 0, nil, true
 	}
+	words, bounds := f.encodeUpTo(maxWords)
+	if header = headerOf(words); f.upper {
+		header |= upperBit
+	}
+	return header, words, bounds == len(f.bounds)
+}
+
+// Halved returns the ranges that fit into half of the words, and whether these are all.
+func (f Finished) Halved() (_ Finished, whole bool) {
+	_, bounds := f.encodeUpTo(halfWords)
+	whole = bounds == len(f.bounds)
+	f.bounds = f.bounds[:bounds]
+	return f, whole
+}
+
+// encodeUpTo returns at most limit words, and how many bounds they have.
+func (f Finished) encodeUpTo(limit int) (words []int64, bounds int) {
 	var out bitString
 	out.appendNumber(int64(f.mark))
 	out.appendNumber(int64(f.filter))
 	out.appendNumber(f.from)
 	previous := f.from
-	for i := 0; i < len(f.bounds); i += 2 {
-		gap, length := f.bounds[i]-previous, f.bounds[i+1]-f.bounds[i]
-		if out.length+codeLength(gap)+codeLength(length) > maxWords*wordBits {
-			return headerOf(out.words), out.words, false
+	for ; bounds < len(f.bounds); bounds += 2 {
+		gap, length := f.bounds[bounds]-previous, f.bounds[bounds+1]-f.bounds[bounds]
+		if out.length+codeLength(gap)+codeLength(length) > limit*wordBits {
+			break
 		}
 		out.appendNumber(gap)
 		out.appendNumber(length)
-		previous = f.bounds[i+1]
+		previous = f.bounds[bounds+1]
 	}
-	return headerOf(out.words), out.words, true
+	return out.words, bounds
 }
 
 // decodeFinished returns false unless the words are a list, and belong to the header.
 func decodeFinished(header int64, words []int64) (f Finished, ok bool) {
-	if header != headerOf(words) {
+	if header&^upperBit != headerOf(words) {
 		return Finished{}, false
 	}
 	in := bitString{words: words, length: len(words) * wordBits}
 	mark, hasMark := in.readNumber()
 	filter, hasFilter := in.readNumber()
 	from, hasFrom := in.readNumber()
-	f = Finished{from: from, mark: Mark(mark), filter: uint32(filter)}
+	f = Finished{from: from, mark: Mark(mark), filter: uint32(filter), upper: header&upperBit != 0}
 	for previous := from; ; {
 		gap, more := in.readNumber()
 		if !more {

@@ -54,7 +54,7 @@ type TopicConfig struct {
 	WireName string
 	// ExprType and Expr are the filter of the subscription.
 	ExprType, Expr string
-	Retry          bool                 // it is a retry topic of the group
+	Retry          bool                 // it has the retries or the overflow of the group, so no start position applies
 	Route          func() *client.Route // returns the latest one, or nil
 	// OnReset, if set, gets the new offset when a pull of this package uses up the announcement of a reset.
 	OnReset func(q rocketmq.Queue, next int64)

@@ -120,6 +120,9 @@ func (d *decoder) fill(m *Delivery, v *rocketmq.MessageView, r *wire.Record) {
 		v.OffsetID = ""
 	}
 	v.Topic = t.name
+	if history.MovedFrom != "" && !wire.IsDLQTopic(t.name) {
+		v.Topic = d.c.cfg.Runtime.Unwrap(history.MovedFrom)
+	}
 	v.Queue = rocketmq.Queue{Topic: t.name, Broker: d.x.broker, ID: int(handle.QueueID)}
 	if d.receipt != nil { // Apache's proxy asks any broker instead of one that it does not know
 		v.Queue.Broker = cmp.Or(handle.Broker, v.Queue.Broker)

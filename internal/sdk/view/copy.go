@@ -18,7 +18,7 @@ var notCopied = []string{
 	wire.PropTimerEnqueueMs, wire.PropTimerDequeueMs, wire.PropTimerRollTimes, wire.PropTimerDelUniqKey, wire.PropTimerDelayLevel,
 	wire.PropReconsumeTime, wire.PropMaxReconsumeTimes, wire.PropUnclaimedTimes, wire.PropRetryWait,
 	wire.PropDecodeFailure, wire.PropDeadLetterReason, wire.PropDeadLetterUnordered, wire.PropDeadLetterTopic,
-	wire.PropInnerMultiDispatch, wire.PropInnerMultiOffset,
+	wire.PropInnerMultiDispatch, wire.PropInnerMultiOffset, wire.PropMovedAttempts,
 }
 
 // BrokerCanCopy reports whether a broker may be asked to copy a stored message. Apache's brokers of 5.x refuse their own copy
@@ -48,12 +48,17 @@ func Copy(r *wire.Record, h wire.SendRequest, set ...string) *wire.Command {
 		}
 	}
 	h.DefaultTopic, h.BornTime, h.Flag, h.Properties = []byte(wire.TopicDefault), r.BornTime, r.Flag, p
-	if r.SysFlag&wire.SysCompressed != 0 {
-		h.SysFlag = r.SysFlag & (wire.SysCompressed | wire.SysCompressionMask)
-	}
 	var body []byte
-	body, h.SysFlag = compress.Sendable(r.Body, h.SysFlag)
+	body, h.SysFlag = compress.Sendable(r.Body, CompressionOf(r.SysFlag))
 	return &wire.Command{Code: wire.ReqSendMessageV2, Ext: &h, Body: body}
+}
+
+// CompressionOf returns the flags of a stored message that a copy of its body needs.
+func CompressionOf(sysFlag int32) int32 {
+	if sysFlag&wire.SysCompressed == 0 {
+		return 0
+	}
+	return sysFlag & (wire.SysCompressed | wire.SysCompressionMask)
 }
 
 // PoppedCopy is a popped message that a client stores again for its group, because the broker cannot do that:

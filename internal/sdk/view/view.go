@@ -17,6 +17,7 @@ import (
 type History struct {
 	RetryTopic string // the topic it was first sent to; "" if it is not a retry
 	PopHandle  string // of a popped message whose handle the broker made; "" if none
+	MovedFrom  string // the topic from which it was moved to an overflow topic; "" if it was not
 	Prepared   bool   // it was sent in a transaction
 }
 
@@ -42,6 +43,10 @@ func Message(v *rocketmq.MessageView, r *wire.Record, ids *[]byte, keys *[]strin
 	v.BornHost, v.StoreHost = r.BornHost, r.StoreHost
 	v.Attempt = int(ReconsumeTimes(r)) + 1
 	v.Record = rocketmq.RecordInfo{Flag: r.Flag, SysFlag: r.SysFlag, Size: r.Size, BodyCRC: int32(r.BodyCRC), PreparedOffset: r.PreparedOffset}
+	if h.MovedFrom != "" {
+		h.RetryTopic = h.MovedFrom // A server that has copied the message names the overflow topic.
+		restoreMoved(v, keys)
+	}
 	return h
 }
 
@@ -84,6 +89,8 @@ func Properties(v *rocketmq.MessageView, props string, arena *[]string) (h Histo
 			v.LiteTopic = value
 		case wire.PropRetryTopic, wire.PropDeadLetterTopic:
 			h.RetryTopic = value
+		case wire.PropMovedFrom:
+			h.MovedFrom = value
 		case wire.PropPopCK:
 			h.PopHandle = value
 		case wire.PropTranMsg:

@@ -114,6 +114,9 @@ func (s *service) checkDeadLetters() {
 // checkContexts checks that each event sees its consumer, and no tenant but its own.
 func (s *service) checkContexts() {
 	info := consumer.Info{Group: group, Topics: []string{topic}, Ordered: s.kind.keepsOrder(), Broadcast: s.broadcast}
+	if s.overflows {
+		info.Topics = append(info.Topics, overflowTopic)
+	}
 	for _, r := range s.journal.allRuns() {
 		assert.Equal(s.t, info, consumer.InfoOf(r.ctx))
 		if s.carriesTenant {

@@ -44,6 +44,7 @@ type member interface {
 	Health() consumer.Health
 	Pause(topic string) error
 	Resume(topic string) error
+	Tune(topic string, opts ...consumer.TuneOption) error
 }
 
 func (k kind) construct(client *rocketmq.Client, opts []option) (member, error) {

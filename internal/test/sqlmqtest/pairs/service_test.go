@@ -25,6 +25,8 @@ const (
 	group  = "ledger"
 	queues = 4
 
+	overflowTopic = "payments-overflow"
+
 	// shortRetries saves the work that a cluster and a relay do during the default delays, even in virtual time.
 	shortRetries = "messageDelayLevel=1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s"
 )
@@ -45,6 +47,8 @@ type design struct {
 	// These fields repeat options that change what the invariants and other features may expect.
 	batch            int
 	byKey            bool
+	perKey           bool
+	overflows        bool
 	broadcast        bool
 	retryUndecodable bool
 	carriesTenant    bool

@@ -3,6 +3,7 @@ package pairs
 import (
 	"slices"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/testbroker"
 )
 
 const (
@@ -30,6 +32,8 @@ var subscribeFeatures = []feature{
 		s.useKeys(consumer.ByKey())
 	}},
 	{covers: []string{"consumer.ByKeyFunc"}, kinds: []kind{ordered}, apply: withKeyFunc},
+	{covers: []string{"consumer.PerKey", "consumer.PerKeyFunc"}, kinds: []kind{push, pop}, apply: withPerKey},
+	{covers: []string{"consumer.Overflow"}, kinds: []kind{push, pop}, apply: withOverflow},
 	{covers: []string{"consumer.Concurrency"}, apply: withConcurrency},
 	{covers: []string{"consumer.Rate"}, apply: withRate},
 	{covers: []string{"consumer.Span"}, apply: withSpan},
@@ -86,6 +90,54 @@ func withKeyFunc(s *service) {
 	s.afterStop.add(func() { assert.True(s.t, called.Load(), "the key function was called") })
 }
 
+// callsPerKey leaves a call to the features that hold one.
+const callsPerKey = 2
+
+func withPerKey(s *service) {
+	s.perKey = true
+	s.addSubscribeOption(consumer.PerKey(callsPerKey))
+	s.afterStop.add(func() {
+		calls := s.journal.allCalls()
+		for _, c := range calls {
+			running := 0
+			for _, other := range calls {
+				if other.msgs[0].ShardingKey == c.msgs[0].ShardingKey && !other.began.After(c.began) && other.ended.After(c.began) {
+					running++
+				}
+			}
+			require.LessOrEqual(s.t, running, callsPerKey, "calls for one key at once")
+		}
+	})
+}
+
+func withOverflow(s *service) {
+	const span = 4
+	withPerKey(s)
+	s.overflows = true
+	s.clusterOptions = append(s.clusterOptions, testbroker.Topic(overflowTopic, queues))
+	s.addSubscribeOption(consumer.Overflow(overflowTopic))
+	s.beforeStop = slices.Insert(s.beforeStop, 0, func() {
+		require.NoError(s.t, s.consumer.Tune(topic, consumer.Span(span), consumer.CacheMessages(span)))
+		hold := make(chan struct{})
+		for range callsPerKey {
+			held := &script{hold: hold}
+			s.send(held)
+			s.awaitCall(held)
+		}
+		backlog := []*script{{failures: 1}, {rejected: true}, {duplicated: true}, {}, {}, {}, {}, {}}
+		s.send(backlog...)
+		s.sendAgain(backlog[2], true)
+		synctest.Wait()
+		other := &script{account: "e"}
+		s.send(other)
+		s.awaitCall(other)
+		assert.NotEmpty(s.t, s.cluster.Messages(overflowTopic), "another key has passed the span")
+		close(hold)
+		s.settle()
+		s.checkIdle()
+	})
+}
+
 func withConcurrency(s *service) {
 	const limit = 3
 	s.addSubscribeOption(consumer.Concurrency(limit))
@@ -127,6 +179,9 @@ func withSpan(s *service) {
 		return // Span does not apply to POP.
 	}
 	s.whileRunning.add(func() {
+		if s.overflows {
+			return // A running call does not count for the span.
+		}
 		held := &script{account: "a", hold: make(chan struct{})}
 		s.send(held)
 		s.awaitCall(held)
@@ -146,7 +201,12 @@ func withCacheMessages(s *service) {
 	const limit = batchSize
 	s.addSubscribeOption(consumer.CacheMessages(limit))
 	s.whileRunning.add(func() {
-		assert.LessOrEqual(s.t, s.fillCache(limit+3).Cached, limit+1, "one pull may exceed the limit")
+		cached := s.fillCache(limit + 3).Cached
+		if s.byKey || s.perKey {
+			assert.Equal(s.t, limit+3, cached, "only the span limits the messages that wait for their key")
+		} else {
+			assert.LessOrEqual(s.t, cached, limit+1, "one pull may exceed the limit")
+		}
 	})
 }
 
