@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/consumer"
+	"github.com/gorocketmq/rocketmq/internal/sdk/consume"
 )
 
 const deadLetterPrefix = "%DLQ%"
@@ -21,6 +22,7 @@ const deadLetterPrefix = "%DLQ%"
 //     a lite topic and a transaction can be added to each message, so topics of those types pass if that would be enough.
 //     A [FIFO] topic needs an event with a ShardingKey.
 //   - The group or a topic of a consumer is not in the plan. Dead-letter topics need no entry.
+//   - The topic of a [consumer.Overflow] is not in the plan, or does not take [Normal] messages.
 //   - A consumer is ordered and its group is not, or the reverse. This does not apply to broadcasting, or to a group with a LiteParent.
 //   - The group of a [consumer.Streams] has no LiteParent.
 //
@@ -107,6 +109,11 @@ func (p Plan) consumerMismatches(c describedConsumer) (mismatches []string) {
 	for _, topic := range info.Topics {
 		if _, found := p.findTopic(topic); !found && !strings.HasPrefix(topic, deadLetterPrefix) {
 			note("subscribes to the topic %q, which is not in the plan", topic)
+		}
+	}
+	for _, name := range consume.OverflowTopics(c) {
+		if topic, found := p.findTopic(name); found && topic.Type != "" && topic.Type != Normal && topic.Type != Mixed {
+			note("has the overflow topic %q with the type %s, so Apache's proxy refuses its copies; it needs the type %s", name, topic.Type, Normal)
 		}
 	}
 	i := slices.IndexFunc(p.Groups, func(g Group) bool { return g.Name == info.Group })

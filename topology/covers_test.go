@@ -82,3 +82,17 @@ group "billing" has a consumer of lite topics, but no LiteParent in the plan`,
 
 	require.ErrorContains(t, topology.Plan{Groups: []topology.Group{{Name: "a.b"}}}.Covers(nil), `group "a.b"`)
 }
+
+func TestCoversKnowsOverflowTopics(t *testing.T) {
+	service := consumer.Combine()
+	handler := consumer.Each(func(context.Context, *rocketmq.MessageView) error { return nil })
+	service.Add(consumer.NewPush(testbroker.New(t).Client(t), "senders",
+		consumer.Subscribe("hooks", selector.All(), handler, consumer.PerKey(1), consumer.Overflow("slow-hooks"))))
+	require.NoError(t, service.Err())
+	p := topology.Plan{Topics: []topology.Topic{{Name: "hooks", Type: topology.FIFO}}, Groups: []topology.Group{{Name: "senders"}}}
+	require.ErrorContains(t, p.Covers(service), `"slow-hooks", which is not in the plan`)
+	p.Topics = append(p.Topics, topology.Topic{Name: "slow-hooks", Type: topology.FIFO})
+	require.ErrorContains(t, p.Covers(service), `overflow topic "slow-hooks" with the type FIFO`)
+	p.Topics[1].Type = ""
+	require.NoError(t, p.Covers(service))
+}
