@@ -12,7 +12,7 @@ type Consumer interface {
 	Health() consumer.Health
 }
 
-// Watch reports the lag, the cache, the postponed messages and the stuck queues of c with every scrape, until stop is
+// Watch reports the lag, the cache, the postponed messages, the slow keys and the stuck queues of c with every scrape, until stop is
 // called. Call it once for each consumer. Consumers of the same group and topic are added up.
 func (m *Metrics) Watch(c Consumer) (stop func()) {
 	m.watched.Store(&c, nil)
@@ -37,10 +37,16 @@ func (m *Metrics) WatchAll(service *consumer.Combined) (stop func()) {
 	}
 }
 
-func (m *Metrics) queues() map[key][]consumer.QueueHealth {
-	queues := map[key][]consumer.QueueHealth{}
+func (m *Metrics) health() (all []consumer.Health) {
 	for c := range m.watched.Range {
-		h := (*c.(*Consumer)).Health()
+		all = append(all, (*c.(*Consumer)).Health())
+	}
+	return all
+}
+
+func queuesOf(all []consumer.Health) map[key][]consumer.QueueHealth {
+	queues := map[key][]consumer.QueueHealth{}
+	for _, h := range all {
 		for _, q := range h.Queues {
 			if q.State == consumer.StateRevoked && q.BusySince.IsZero() {
 				continue // a closed consumer still lists its last queues

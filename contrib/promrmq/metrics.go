@@ -26,6 +26,7 @@ type Metrics struct {
 	consumes *table[consumeSeries]
 	skips    *table[skipSeries]
 	gauges   gauges
+	slowKeys slowKeys
 	outbox   *outboxGauges
 	watched  sync.Map // its keys are *Consumer, one for each call of Watch
 }
@@ -47,7 +48,7 @@ func New(opts ...Option) *Metrics {
 	for _, o := range opts {
 		o(&c)
 	}
-	m := &Metrics{gauges: newGauges(), outbox: newOutboxGauges()}
+	m := &Metrics{gauges: newGauges(), slowKeys: newSlowKeys(), outbox: newOutboxGauges()}
 	m.sends = m.sendTable(c.maxTopics)
 	m.consumes = m.consumeTable(c.maxTopics)
 	m.skips = m.skipTable(c.maxTopics)
@@ -60,6 +61,7 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 		v.Describe(ch)
 	}
 	m.gauges.describe(ch)
+	m.slowKeys.describe(ch)
 	m.outbox.describe(ch)
 }
 
@@ -68,9 +70,11 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	for _, v := range m.vectors {
 		v.Collect(ch)
 	}
-	for k, queues := range m.queues() {
+	health := m.health()
+	for k, queues := range queuesOf(health) {
 		m.gauges.collect(ch, k, queues)
 	}
+	m.slowKeys.collect(ch, health)
 	m.outbox.collect(ch)
 }
 

@@ -106,6 +106,25 @@ func TestWatch(t *testing.T) {
 	require.Empty(t, values(t, m))
 }
 
+type slowKeysConsumer struct{}
+
+func (slowKeysConsumer) Health() consumer.Health {
+	h := consumer.Health{Group: "G", HeldBack: map[string]int{"\xff": 1000, "\xfe": 1}, Moved: map[string]int64{"T": 7}}
+	for i := range 100 {
+		h.HeldBack["seller-"+strconv.Itoa(i)] = i
+	}
+	return h
+}
+
+func TestSlowKeysHaveBoundedLabels(t *testing.T) {
+	m := promrmq.New()
+	m.Watch(slowKeysConsumer{})
+	m.Watch(slowKeysConsumer{})
+	got := values(t, m)
+	require.Len(t, got, 10+1)
+	require.Subset(t, got, map[string]int{"held_back_messages G ?": 2002, "held_back_messages G seller-99": 198, "moved_messages_total G T": 14})
+}
+
 func observe(m *promrmq.Metrics, v *rocketmq.MessageView) {
 	m.OnSend(context.Background(), rocketmq.SendInfo{Topic: v.Topic})
 	m.OnConsume(context.Background(), rocketmq.ConsumeInfo{Group: "G", Message: v})
