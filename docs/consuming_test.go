@@ -50,6 +50,18 @@ func TestByKey(t *testing.T) {
 	require.NoError(t, cluster.WaitConsumed(t.Context(), "billing", "orders", 1))
 }
 
+func TestPerKey(t *testing.T) {
+	cluster, client := withMessages(t, "webhooks", "1001")
+	cluster.CreateTopic("webhooks-overflow", 16)
+	handler := succeed
+	c, err := consumer.NewPush(client, "senders",
+		consumer.Subscribe("webhooks", selector.All(), handler,
+			consumer.Concurrency(100), consumer.PerKey(2), consumer.Overflow("webhooks-overflow")))
+	require.NoError(t, err)
+	cluster.Run(t, c)
+	require.NoError(t, cluster.WaitConsumed(t.Context(), "senders", "webhooks", 1))
+}
+
 func TestHealth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for want, bodies := range map[string][]string{"slow handler": {"1001"}, "stuck": {"1001", "1002"}} {

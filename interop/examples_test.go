@@ -21,7 +21,7 @@ const exampleVersion = "5.3.3"
 // smallExamples lists the programs that show a single feature.
 var smallExamples = []string{
 	"batch", "broadcast", "delay", "hello", "litepull", "ordered", "pop", "producer",
-	"requestreply", "sqlfilter", "testservice", "tracing", "transaction",
+	"requestreply", "sqlfilter", "testservice", "tracing", "transaction", "webhooks",
 }
 
 var balanced = regexp.MustCompile(`^orders (\d+), paid \d+, shipped \d+, refunded \d+, cancelled \d+, books balanced$`)
