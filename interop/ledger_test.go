@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/admin"
+	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
 // A ledger records what the model's producers were told, what its consumers did, and which faults they met.
@@ -198,8 +199,8 @@ func (l *ledger) crash(group string, member int) {
 	}
 }
 
-// losePower excuses the loss of what a broker had not flushed: recent messages, and the copies of failed ones.
-func (l *ledger) losePower() {
+// losePower excuses the loss of what a broker had not flushed: recent messages, and the copies of failed or moved ones.
+func (l *ledger) losePower(moved []*rocketmq.MessageView) {
 	const unflushed = 15 * time.Second
 	for i, s := range l.sends {
 		if time.Since(s.at) < unflushed+aftermath { // It may have waited for a broker.
@@ -216,6 +217,11 @@ func (l *ledger) losePower() {
 		}
 		for _, number := range h.untried {
 			h.mayLackRetry[number] = true
+		}
+	}
+	for _, m := range moved {
+		if time.Since(m.StoredAt) < unflushed {
+			l.historyLocked(m.Properties.Get(wire.PropMovedBy)).mayLackRetry[numberOf(m.Body)] = true
 		}
 	}
 }

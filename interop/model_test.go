@@ -70,6 +70,7 @@ const (
 	checkFilters      check = "a deployment that changes the filter skips nothing"
 	checkNewTopic     check = "a topic that is created again is read"
 	checkOwnChange    check = "a client sees its change of a topic"
+	checkMoved        check = "nothing is moved twice without a fault"
 )
 
 // coverage counts what the checks of a run have compared, so that none can pass by skipping everything.
@@ -102,7 +103,7 @@ func (c *coverage) require(t *testing.T) {
 			assert.Positive(t, n, "%s, %s: nothing was compared", check, via)
 		}
 	}
-	for _, key := range []coverageKey{{checkIdleQueues, viaBrokers}, {checkNewTopic, viaBrokers}, {checkFilters, viaBrokers}, {checkFilters, viaProxy}} {
+	for _, key := range []coverageKey{{checkIdleQueues, viaBrokers}, {checkNewTopic, viaBrokers}, {checkFilters, viaBrokers}, {checkFilters, viaProxy}, {checkMoved, viaBrokers}} {
 		t.Logf("%s, %s: %d comparisons", key.check, key.via, c.compared[key])
 		assert.Positive(t, c.compared[key], "%s, %s: nothing was compared", key.check, key.via)
 	}
@@ -124,7 +125,10 @@ type model struct {
 	sendsRefunds, sentRefunds bool
 }
 
-const modelTopic = "app-model"
+const (
+	modelTopic    = "app-model"
+	modelOverflow = "app-overflow" // All groups share it.
+)
 
 // settling is the time in which a reset must have reached the members, and a broker has saved it.
 const settling = 20 * time.Second
@@ -200,6 +204,9 @@ func (m *model) judge() {
 		}
 		if g.path.keepsOrder() {
 			m.count(checkOverlaps)(m.ledger.judgeOverlaps(g.name, g.path == asByKey))
+		}
+		if g.plan.overflows {
+			m.count(checkMoved)(m.ledger.judgeMoves(g.name, stored, m.d.cluster.Messages(modelOverflow)))
 		}
 		m.count(checkRepeats)(m.ledger.judgeRepeats(g.name, stored))
 		// The model's own loops cancel their calls when they end, and so does the loss of an exclusive name.
@@ -286,7 +293,7 @@ func (m *model) judgeGoroutines() {
 }
 
 func (s script) clusterOptions() []testbroker.Option {
-	options := []testbroker.Option{testbroker.TypedTopic(modelTopic, 2, s.topicType), testbroker.NameServers(s.nameServers)}
+	options := []testbroker.Option{testbroker.TypedTopic(modelTopic, 2, s.topicType), testbroker.Topic(modelOverflow, 2), testbroker.NameServers(s.nameServers)}
 	for _, g := range s.groups {
 		switch {
 		case g.exclusive || g.path == asStreams:

@@ -79,8 +79,9 @@ func (m *model) losePower(s step) {
 	server := oneOf(r, m.d.cluster.Brokers()...)
 	m.ledger.log("%s loses power", server)
 	m.noteDown(server)
+	moved := m.d.cluster.MessagesOn(server, modelOverflow)
 	m.d.cluster.Crash(server, r.Uint64())
-	m.ledger.losePower()
+	m.ledger.losePower(moved)
 	time.Sleep(oneOf(r, 0, 2*time.Second, time.Minute))
 	m.restart()
 	s.wait = 0 // Producers may not have noticed the restart yet.

@@ -51,6 +51,8 @@ type modelMember struct {
 
 	holdUntil  atomic.Pointer[chan struct{}]    // makes its next call wait for the channel
 	heldQueues atomic.Pointer[[]rocketmq.Queue] // of that call
+
+	callsOfTenants [tenants]atomic.Int32 // only with PerKey
 }
 
 func (m *modelMember) String() string { return fmt.Sprint(m.group.name, "/", m.number) }
@@ -117,8 +119,14 @@ func (g *modelGroup) startMember() {
 	if g.plan.batches {
 		options.handleBatch = m.handleBatch
 	}
-	if g.plan.batches && !g.path.keepsOrder() && m.number%2 == 0 {
+	if g.plan.batches && !g.path.keepsOrder() && !g.plan.perKey && m.number%2 == 0 {
 		options.subscribe = []consumer.SubscribeOption{consumer.BatchWait(300 * time.Millisecond)}
+	}
+	if g.plan.perKey {
+		options.subscribe = append(options.subscribe, consumer.PerKeyFunc(1, tenantOf))
+	}
+	if g.plan.overflows { // A few messages fill a queue.
+		options.subscribe = append(options.subscribe, consumer.Overflow(modelOverflow), consumer.Span(8), consumer.CacheMessages(8))
 	}
 	m.pathMember = g.member(m.handle, options)
 	g.members = append(g.members, m)

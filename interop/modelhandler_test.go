@@ -3,6 +3,7 @@ package interop
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/gorocketmq/rocketmq"
@@ -24,6 +25,13 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 	succeeded := false
 	defer func() { g.ledger.endCall(g.name, call, succeeded) }()
 
+	if g.plan.perKey {
+		calls := &m.callsOfTenants[n%tenants]
+		defer calls.Add(-1)
+		if calls.Add(1) > 1 {
+			g.Errorf("%s has two calls for the key of message %d", m, n)
+		}
+	}
 	if release := m.holdUntil.Swap(nil); release != nil {
 		queues := []rocketmq.Queue{msg.Queue}
 		batch, _ := ctx.Value(batchKey{}).([]*rocketmq.MessageView)
@@ -34,6 +42,9 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 		<-*release
 	}
 	takes := time.Duration(n%4) * 10 * time.Millisecond
+	if g.plan.overflows && n%tenants == 0 {
+		takes = slowTenantCall
+	}
 	if g.plan.slowCalls && n%41 == 20 {
 		takes = 5 * time.Second
 	}
@@ -50,8 +61,17 @@ func (m *modelMember) handle(ctx context.Context, msg *rocketmq.MessageView) err
 	return nil
 }
 
+// The keys for PerKey. With Overflow, the first is slow.
+const (
+	tenants        = 3
+	slowTenantCall = 600 * time.Millisecond
+)
+
+func tenantOf(m *rocketmq.MessageView) string { return strconv.Itoa(numberOf(m.Body) % tenants) }
+
 func hangs(n int) bool     { return n%197 == 13 }
 func postpones(n int) bool { return n%101 == 9 }
+func isGivenUp(n int) bool { return n%37 == 5 }
 func panics(n int) bool    { return n%53 == 20 }
 
 // serialWaits returns how long the hangs and postponements of these messages hold up the others. They add up only
@@ -89,7 +109,7 @@ func (g *modelGroup) failure(ctx context.Context, n int) error {
 		return consumer.Postpone(postponedFor, errFailed)
 	case n%g.plan.failEvery == 2 && attempt == 1:
 		return consumer.RetryAfter(time.Duration(n%5)*200*time.Millisecond, errFailed)
-	case n%37 == 5 && attempt <= 2 && g.givesUp():
+	case isGivenUp(n) && attempt <= 2 && g.givesUp():
 		return consumer.DeadLetter(errFailed)
 	case n%59 == 7 && attempt <= 2:
 		return errFailed

@@ -60,6 +60,8 @@ type groupPlan struct {
 	slowCalls bool      // some calls take seconds
 	waits     bool      // some messages are postponed, and some calls hang
 	batches   bool
+	perKey    bool
+	overflows bool
 }
 
 // A step is an action with all arguments that any action needs.
@@ -100,6 +102,7 @@ func drawScript(t tester, seed uint64) script {
 		s.groups = append(s.groups, g)
 	}
 	s.losesPower = s.via == viaBrokers && !slices.ContainsFunc(s.groups, func(g groupPlan) bool { return !dividesQueues(g.path) })
+	s.drawLimitsOfKeys(rand.New(rand.NewPCG(seed, 1)))
 	actions := s.drawActions(r)
 	for range 15 + r.IntN(40) {
 		a := oneOf(r, actions...)
@@ -113,6 +116,15 @@ func drawScript(t tester, seed uint64) script {
 		})
 	}
 	return s
+}
+
+// drawLimitsOfKeys gives most groups without order PerKey.
+func (s script) drawLimitsOfKeys(r *rand.Rand) {
+	for i := range s.groups {
+		g := &s.groups[i]
+		g.perKey = slices.Contains([]*path{asPush, asPop, asBroadcast}, g.path) && r.IntN(3) > 0
+		g.overflows = g.perKey && g.path != asBroadcast
+	}
 }
 
 // dividesQueues reports whether the members of a kind each pull their own queues, unless they use gRPC.
@@ -154,8 +166,8 @@ func (s script) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, topic %s, %d name servers", s.variant.name, s.topicType, s.nameServers)
 	for _, g := range s.groups {
-		fmt.Fprintf(&b, "\n%s: %s, exclusive %t, %s, filtered %t, every %d. fails, slow calls %t, waits %t, batches %t",
-			g.name, g.path.name, g.exclusive, g.condition, g.filtered, g.failEvery, g.slowCalls, g.waits, g.batches)
+		fmt.Fprintf(&b, "\n%s: %s, exclusive %t, %s, filtered %t, every %d. fails, slow calls %t, waits %t, batches %t, per key %t, overflows %t",
+			g.name, g.path.name, g.exclusive, g.condition, g.filtered, g.failEvery, g.slowCalls, g.waits, g.batches, g.perKey, g.overflows)
 	}
 	return b.String()
 }
