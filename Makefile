@@ -270,6 +270,11 @@ bench-events: ## deployments, pauses, a crash and a restart with our client, the
 	$(GO) -C bench build -o $(BIN)/events ./events
 	@$(call save,events$(if $(BENCHFLAGS)$(filter-out 5.3.3,$(APACHE)),.partial).txt,(cd bench && $(BIN)/events -apache "$(APACHE)" $(BENCHFLAGS)))
 
+.PHONY: bench-tenants
+bench-tenants: ## waits behind slow keys, with and without PerKey and Overflow, and with the official Go client; needs a JDK and Maven; about 6 minutes (BENCHFLAGS)
+	$(GO) -C bench build -o $(BIN)/tenants ./tenants
+	@$(call save,tenants$(if $(BENCHFLAGS),.partial).txt,$(BIN)/tenants $(BENCHFLAGS))
+
 .PHONY: bench-lite
 bench-lite: mqbench ## our consumer of lite topics and Java's at Apache 5.5.0, and ours with up to 10,000 names; needs Linux, a JDK and Maven; about 7 minutes (BENCHFLAGS)
 	$(MQBENCH) $(SAVED) -lite -javawarm 180s -window 3s -warmup 1s -preload 10000 $(BENCHFLAGS)
