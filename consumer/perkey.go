@@ -10,7 +10,7 @@ import (
 // that wait take turns after each call, and a call gets messages of one key. Messages without a key have no such
 // limit. Set [Concurrency] above calls times the number of keys that may be slow together.
 //
-// It is for a [Push] or a [Pop], and keeps no order. It cannot be combined with [BatchWait], or be changed with Tune.
+// It is for a [Push] or a [Pop], and keeps no order. It cannot be combined with [BatchWait] or [Broadcast], or be changed with Tune.
 //
 // Messages that wait for their key stay in memory. Other keys of their queue go on until they are [Span] offsets ahead, or
 // the queue has reached [CacheBytes]. Add [Overflow] to let them pass any backlog. A message that is postponed occupies
@@ -53,7 +53,7 @@ func PerKeyFunc(calls int, key func(m *rocketmq.MessageView) string) SubscribeOp
 // A running call does not count for the [Span], except in a static topic: the member tells the broker which later messages are done. A member
 // of another client, or one with another filter, repeats these messages if it takes over the queue before the call has ended.
 //
-// It needs PerKey, and cannot be combined with [Broadcast] or a topic of dead letters.
+// It needs PerKey, and cannot be used for a topic of dead letters.
 func Overflow(topic string) SubscribeOption {
 	return setting(func(s *consume.Settings) { s.Overflow = &topic })
 }
@@ -66,6 +66,8 @@ func (c *config) checkPerKey(s subscription, ordered, broadcast bool) {
 		c.fault("PerKey", "topic %q: %d is not positive", s.topic, *calls)
 	case ordered:
 		c.fault("PerKey", "topic %q: a consumer that keeps an order makes one call for each key; use ByKey with NewOrdered", s.topic)
+	case broadcast:
+		c.fault("PerKey", "topic %q: with Broadcast, a restart would repeat the messages that have passed a slow key", s.topic)
 	}
 	if s.set.Overflow == nil {
 		return
@@ -78,8 +80,6 @@ func (c *config) checkPerKey(s subscription, ordered, broadcast bool) {
 		c.fault("Overflow", "%q is not an ordinary topic", overflow)
 	case ordered:
 		c.fault("Overflow", "topic %q: a moved message would lose its order; raise Span instead", s.topic)
-	case broadcast:
-		c.fault("Overflow", "topic %q: with Broadcast, each member would get the copies of all members", s.topic)
 	case wire.IsDLQTopic(s.topic):
 		c.fault("Overflow", "topic %q: dead letters cannot be moved", s.topic)
 	case s.set.PerKey == nil:

@@ -259,7 +259,7 @@ func TestOptionsForKeysAreRefusedWhereTheyCannotWork(t *testing.T) {
 			"use ByKey":               inOrder,
 			"0 is not positive":       push(subscribeT(ignore, consumer.PerKey(0))),
 			"add PerKey":              push(subscribeT(ignore, overflow)),
-			"with Broadcast":          push(subscribeT(ignore, perKey, overflow), consumer.Broadcast(consumer.MemoryOffsets())),
+			"with Broadcast":          push(subscribeT(ignore, perKey), consumer.Broadcast(consumer.MemoryOffsets())),
 			"cannot fill across keys": push(subscribeT(ignore, perKey, consumer.Batch(2), consumer.BatchWait(time.Second))),
 			"not an ordinary topic":   push(subscribeT(ignore, perKey, consumer.Overflow("%DLQ%G"))),
 			"cannot be moved":         push(consumer.Subscribe("%DLQ%X", selector.All(), consumer.Each(ignore), perKey, overflow)),

@@ -118,12 +118,12 @@ func drawScript(t tester, seed uint64) script {
 	return s
 }
 
-// drawLimitsOfKeys gives most groups without order PerKey.
+// drawLimitsOfKeys gives PerKey to most groups that accept it, and Overflow to most of these.
 func (s script) drawLimitsOfKeys(r *rand.Rand) {
 	for i := range s.groups {
 		g := &s.groups[i]
-		g.perKey = slices.Contains([]*path{asPush, asPop, asBroadcast}, g.path) && r.IntN(3) > 0
-		g.overflows = g.perKey && g.path != asBroadcast
+		g.perKey = (g.path == asPush || g.path == asPop) && r.IntN(3) > 0
+		g.overflows = g.perKey && r.IntN(4) > 0
 	}
 }
 

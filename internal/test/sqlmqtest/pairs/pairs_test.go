@@ -39,6 +39,7 @@ var features = slices.Concat(kindFeatures, subscribeFeatures, routeFeatures, sql
 var refusals = [][2]string{
 	{"consumer.Broadcast", "consumer.WithStrategy"},
 	{"consumer.Broadcast", "sqlmq.PerGroup"},
+	{"consumer.Broadcast", "consumer.PerKey"},
 	{"consumer.Broadcast", "consumer.Overflow"},
 	{"consumer.BatchWait", "consumer.PerKey"},
 	{"consumer.BatchWait", "consumer.Overflow"},
