@@ -92,6 +92,9 @@ var notPaths = map[string]string{
 	"consumer.Batch":                                "a setting",
 	"consumer.BatchWait":                            "a setting; batchwait_test.go tries it with each kind of consumer that takes it",
 	"consumer.Concurrency":                          "a setting",
+	"consumer.PerKey":                               "a setting; the model plays it with each kind of consumer that takes it",
+	"consumer.PerKeyFunc":                           "likewise",
+	"consumer.Overflow":                             "likewise",
 	"consumer.Rate":                                 "a setting",
 	"consumer.Span":                                 "a setting",
 }
