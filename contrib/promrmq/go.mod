@@ -7,7 +7,7 @@ go 1.27.0
 replace github.com/gorocketmq/rocketmq => ../..
 
 require (
-	github.com/gorocketmq/rocketmq v0.0.0-20270106051217-20f941b82655
+	github.com/gorocketmq/rocketmq v0.0.0-20270110042326-1556b48be77c
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/stretchr/testify v1.12.1
