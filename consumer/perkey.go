@@ -17,7 +17,8 @@ import (
 // one of the calls of its key, and so does a handler that has not returned after its timeout.
 //
 // With POP or gRPC, up to Span messages of the topic wait in memory, and the member keeps them invisible. When it closes or pauses, it gives
-// them back, which raises their Attempt before Apache RocketMQ 5.5. With Overflow, that only affects a few.
+// them back, which raises their Attempt before Apache RocketMQ 5.5. Overflow limits that to the messages that it has not
+// moved yet, and a few of the overflow topic.
 func PerKey(calls int) SubscribeOption { return PerKeyFunc(calls, nil) }
 
 // PerKeyFunc is like [PerKey], but key derives the key from a message, for example from a property. It may read the body. key is
@@ -35,8 +36,11 @@ func PerKeyFunc(calls int, key func(m *rocketmq.MessageView) string) SubscribeOp
 // is moved out of the overflow topic. A retry counts as a new message, and is moved if retries of its key stop the retry queue.
 //
 // A message is done in its queue when its copy is stored. If the copy fails, the message waits where it is. A copy needs about
-// 200 more bytes of properties than its original. If a response is lost or the member is killed, messages can be moved twice.
-// A member that pulls recognizes most second copies, and leaves them out.
+// 200 more bytes of properties than its original. Over gRPC, a proxy refuses copies with more than 16 KiB of properties, or
+// with a control character in one.
+//
+// If a response is lost or the member is killed during a move, up to Span messages of each queue can be both moved and left in place.
+// If these are moved again, a member that pulls leaves out the second copies of those that it has seen. The others are handled twice.
 //
 // Handlers, retries and dead letters have the original Topic, ID, Properties, BornAt and Attempt. Queue, Offset and StoredAt describe the copy.
 //
