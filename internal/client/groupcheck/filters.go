@@ -95,6 +95,7 @@ type peerKey struct{ id, addr string }
 type peer struct {
 	filters  map[string]filter.Expr // by topic
 	unlisted time.Time              // since when; zero while it is listed
+	asked    bool                   // it has had its time to tell its filters
 }
 
 // Filters returns what the watcher knows of the members' filters.
@@ -185,14 +186,16 @@ func (f *Filters) look(ctx context.Context, own map[string]filter.Expr) (again b
 	renewed := f.noteNewest(group)
 	joined, left := f.noteListed(group)
 	proxied := f.w.rt.IsProxy(addr)
-	switch {
-	case proxied:
-		f.noteDoubts(own, len(joined) > 0, left)
+	if renewed && !joined { // One of the members has subscribed again.
+		for _, p := range f.peers {
+			p.asked = false
+		}
+	}
+	if proxied {
+		f.noteDoubts(own, joined, left)
 		f.followNewest(own)
-	case renewed && len(joined) == 0: // One of the members has subscribed again.
-		f.askPeers(ctx, addr, slices.Collect(maps.Keys(f.peers)))
-	default:
-		f.askPeers(ctx, addr, joined)
+	} else {
+		f.askPeers(ctx, addr)
 	}
 	if differed && left {
 		f.overrule() // The broker may still show the filter of the member that has gone.
@@ -238,7 +241,7 @@ func (f *Filters) noteNewest(group wire.ConsumerConnection) (renewed bool) {
 }
 
 // noteListed updates the peers from a broker's list. It assumes that those that have joined have the newest subscriptions.
-func (f *Filters) noteListed(group wire.ConsumerConnection) (joined []peerKey, left bool) {
+func (f *Filters) noteListed(group wire.ConsumerConnection) (joined, left bool) {
 	self, now := f.w.rt.ClientID(), time.Now()
 	listed := make(map[peerKey]bool)
 	for _, c := range group.Connections {
@@ -248,7 +251,7 @@ func (f *Filters) noteListed(group wire.ConsumerConnection) (joined []peerKey, l
 		key := peerKey{c.ClientID, c.ClientAddr}
 		if f.peers[key] == nil {
 			f.peers[key] = &peer{filters: compileAll(slices.Collect(maps.Values(group.Subscriptions)))}
-			joined = append(joined, key)
+			joined = true
 		}
 		listed[key], f.peers[key].unlisted = true, time.Time{}
 	}
@@ -265,12 +268,14 @@ func (f *Filters) noteListed(group wire.ConsumerConnection) (joined []peerKey, l
 	return joined, left
 }
 
-// askPeers asks members for their filters. Not every client responds.
-func (f *Filters) askPeers(ctx context.Context, addr string, keys []peerKey) {
-	ctx, cancel := context.WithTimeout(ctx, filtersLimit)
+// askPeers asks members for their filters, once each, because not every client responds. If ctx ends, as when
+// the caller loses its queue, the next comparison asks them again.
+func (f *Filters) askPeers(ctx context.Context, addr string) {
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(f.peers)), func(key peerKey) bool { return f.peers[key].asked })
+	limited, cancel := context.WithTimeout(ctx, filtersLimit)
 	defer cancel()
 	var mu sync.Mutex // guards the peers
-	run.EachLimited(ctx, mostAsked, keys, func(ctx context.Context, key peerKey) error {
+	run.EachLimited(limited, mostAsked, keys, func(ctx context.Context, key peerKey) error {
 		if info, err := f.w.ask(ctx, addr, key.id); err == nil {
 			mu.Lock()
 			defer mu.Unlock()
@@ -278,6 +283,9 @@ func (f *Filters) askPeers(ctx context.Context, addr string, keys []peerKey) {
 		}
 		return nil
 	})
+	for _, key := range keys {
+		f.peers[key].asked = ctx.Err() == nil
+	}
 }
 
 // anyDiffers reports whether a peer has another filter for a topic of this member.
