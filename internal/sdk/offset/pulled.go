@@ -8,6 +8,7 @@ import (
 	"github.com/gorocketmq/rocketmq"
 	"github.com/gorocketmq/rocketmq/internal/base/clock"
 	"github.com/gorocketmq/rocketmq/internal/base/run"
+	"github.com/gorocketmq/rocketmq/internal/client"
 	"github.com/gorocketmq/rocketmq/internal/wire"
 )
 
@@ -49,20 +50,22 @@ func (t *Topic) Start(ctx context.Context, q rocketmq.Queue, shared bool) (Start
 // committedOrYoung is [Topic.Committed], but also tells a stored 0 from a young queue if the broker can. It makes both
 // queries at once, which saves a new group two round trips.
 func (t *Topic) committedOrYoung(ctx context.Context, q rocketmq.Queue) (Committed, error) {
-	exact := Committed{State: ZeroOrMissing}
+	var exact Committed
+	var exactErr error
 	asking := run.NewGroup(ctx)
 	defer asking.Stop()
-	asking.Go(func(ctx context.Context) {
-		if committed, err := t.query(ctx, q, true); err == nil { // Otherwise startAtZero asks again.
-			exact = committed
-		}
-	})
+	asking.Go(func(ctx context.Context) { exact, exactErr = t.query(ctx, q, true) })
 	committed, err := t.Committed(ctx, q)
-	if err != nil || committed.State != ZeroOrMissing {
+	if err != nil {
 		return committed, err
 	}
 	asking.Wait()
-	if exact.State == Missing {
+	switch {
+	case client.BrokerAway(exactErr): // It may have restarted, and then an ordered queue has to confirm its lock.
+		return Committed{Offset: None}, exactErr
+	case committed.State != ZeroOrMissing, exactErr != nil: // After an error, startAtZero asks again.
+		return committed, nil
+	case exact.State == Missing:
 		return Committed{State: young}, nil
 	}
 	return exact, nil
