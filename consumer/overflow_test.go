@@ -172,7 +172,7 @@ func TestMessageWaitsIfItsCopyFails(t *testing.T) {
 
 // farSends makes a move take a while.
 func (s *sellers) farSends() {
-	s.On(testbroker.SendMessage).Topic("O").AfterApply().Delay(100 * time.Millisecond)
+	s.On(testbroker.SendMessage, testbroker.SendBatch).Topic("O").AfterApply().Delay(100 * time.Millisecond)
 }
 
 func TestDeploymentDuringMovesRepeatsNothing(t *testing.T) {
