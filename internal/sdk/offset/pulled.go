@@ -2,6 +2,7 @@ package offset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -61,9 +62,9 @@ func (t *Topic) committedOrYoung(ctx context.Context, q rocketmq.Queue) (Committ
 	}
 	asking.Wait()
 	switch {
-	case client.BrokerAway(exactErr): // It may have restarted, and then an ordered queue has to confirm its lock.
+	case errors.Is(exactErr, client.ErrConnection): // The broker may have restarted, so an ordered queue has to confirm its lock.
 		return Committed{Offset: None}, exactErr
-	case committed.State != ZeroOrMissing, exactErr != nil: // After an error, startAtZero asks again.
+	case committed.State != ZeroOrMissing, exactErr != nil: // A replica may refuse it. If it matters, startAtZero asks again.
 		return committed, nil
 	case exact.State == Missing:
 		return Committed{State: young}, nil
