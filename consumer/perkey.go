@@ -39,8 +39,8 @@ func PerKeyFunc(calls int, key func(m *rocketmq.MessageView) string) SubscribeOp
 // 200 more bytes of properties than its original. Over gRPC, a proxy refuses copies with more than 16 KiB of properties, or
 // with a control character in one.
 //
-// If a response is lost or the member is killed during a move, up to Span messages of each queue can be both moved and left in place.
-// If these are moved again, a member that pulls leaves out the second copies of those that it has seen. The others are handled twice.
+// If a member is killed, the next owner gets the originals of its latest moves again. If it handles them in place, they are handled
+// twice. If it moves them again, or a response is lost, there are second copies. A member that pulls leaves those out if it has seen the first.
 //
 // Handlers, retries and dead letters have the original Topic, ID, Properties, BornAt and Attempt. Queue, Offset and StoredAt describe the copy.
 //
