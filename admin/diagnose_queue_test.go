@@ -158,6 +158,7 @@ func TestDiagnoseHotKey(t *testing.T) {
 					hot, _, _ = send("whale"), send("whale"), send(fmt.Sprint("minnow-", i))
 					time.Sleep(time.Second)
 				}
+				time.Sleep(time.Second / 2) // Calls end at whole seconds, and between two calls a member has nothing to report.
 				found := notable(e)
 				require.Len(t, found, 1)
 				q := found[0]
